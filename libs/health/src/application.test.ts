@@ -247,7 +247,7 @@ describe("releases", () => {
     world.run(20, { project: project("RollingBack") });
     world.run(60, { project: project("RolledBack", { problems }), pods: [WEB, DB] });
     world.run(60, { project: project("Verifying") });
-    expect(world.report.alerts).toMatchObject([{ type: "ReleaseFailed", fix: "tri why -n blog" }]);
+    expect(world.report.alerts).toMatchObject([{ type: "ReleaseFailed", fix: "tri why -p blog" }]);
     const other = { metadata: { name: "shop" } };
     expect(sentenceOf(verdictOf([world.report, other]).problems[0]!, START, "UTC")).toMatch(
       /^the last release of blog was rolled back at \d\d:\d\d: "db did not start"$/,
@@ -285,7 +285,7 @@ describe("releases", () => {
     const fixOf = (status: object) =>
       new World().run(1, { project: project("Failed", status) }).report.alerts?.[0]?.fix;
     expect(fixOf({ rollbackRevision: 3 })).toBe("tri rollback blog --to-revision 3");
-    expect(fixOf({})).toBe("tri why -n blog");
+    expect(fixOf({})).toBe("tri why -p blog");
   });
 
   it("a release that stays explains the outage that follows it, but no later one", () => {

@@ -86,7 +86,7 @@ export function releaseFindings({ project, raised }: Context): Finding[] {
   if (!isFinished(project) || phase === "Interrupted") return before ? [{ ...before, delayMs: 0 }] : [];
   // The cluster itself has requested this rollback, so the failure still needs a person.
   if (before && phase === "Succeeded" && project.spec.author === projectUser(name)) {
-    const fix = sh`tri logs --since ${project.status?.revisions?.at(-2)?.time ?? before.since} -n ${name}`;
+    const fix = sh`tri logs --since ${project.status?.revisions?.at(-2)?.time ?? before.since} -p ${name}`;
     return [{ ...before, summary: `the last release of ${name} was rolled back`, fix, delayMs: 0 }];
   }
   if (phase !== "Failed" && phase !== "RolledBack") return [];
@@ -97,7 +97,7 @@ export function releaseFindings({ project, raised }: Context): Finding[] {
       severity: "Warning",
       summary: `the last release of ${name} ${phase === "Failed" ? "failed" : "was rolled back"}`,
       reason: quoted(problems[0]?.message ?? message),
-      fix: rollbackRevision ? sh`tri rollback ${name} --to-revision ${rollbackRevision}` : sh`tri why -n ${name}`,
+      fix: rollbackRevision ? sh`tri rollback ${name} --to-revision ${rollbackRevision}` : sh`tri why -p ${name}`,
       since: findCondition(project.status, "Finished")?.lastTransitionTime,
       delayMs: 0,
     },

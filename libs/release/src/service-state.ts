@@ -22,6 +22,7 @@ import {
   exitsOnPurpose,
   mentionsFullNode,
   runtimeFailure,
+  schedulingCause,
   schedulingFailure,
   withoutRuntimePrefix,
 } from "@trireme/diagnosis";
@@ -303,7 +304,7 @@ function diagnose(pod: Pod, workload: KubeObject): NamedState | undefined {
   if (reason === "Unschedulable") {
     if (isNominated(pod)) return { type: "Preempting" };
     const keepsOnlyPod = mentionsFullNode(message) && hasOnlyOldPod(workload);
-    return { type: schedulingFailure(message) ?? "NoRoom", message: message ?? "", keepsOnlyPod };
+    return { type: schedulingFailure(message) ?? "NoRoom", message: schedulingCause(message ?? ""), keepsOnlyPod };
   }
   if (container === undefined) return STARTING;
   const { name, state, lastState } = container;

@@ -68,7 +68,7 @@ export function serviceProblem(
   const goal = kind === "Job" ? "complete" : "start";
   const message = [`${name} did not ${goal}: ${shownLine(status, MAX_MESSAGE_LENGTH)}`, ...tail].join("\n");
   if (id !== "not-ready") return { id, message, kind, name, field: imageField(workload, container?.name) };
-  const why = isUndone ? "" : `see \`tri why ${name} -n ${namespace}\`; then `;
+  const why = isUndone ? "" : `see \`tri why ${name} -p ${namespace}\`; then `;
   if (isFromManifest(workload) || (!isReleased(workload) && state.startMs === undefined)) {
     const fix = state.fix ?? `${why}correct the manifest${isLate ? " or raise the timeout," : ""} and deploy it again`;
     return { id, message, kind, name, field: "metadata.name", fix };

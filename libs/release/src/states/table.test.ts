@@ -51,7 +51,7 @@ const ROWS: { [N in StateName]: [facts: Omit<NamedState<N>, "type">, summary: st
   Gated: [{ message: "Waiting for db" }, "waiting: Waiting for db"],
   WaitingForNode: [{ node: "b" }, "waiting: Waiting for node b, which is down", /^compose: start or replace b,/],
   CopyingPrimary: [{ pod: "db-1" }, "waiting: db-1 copies the primary"],
-  TaskRunning: [{ job: "seed", namespace: "shop" }, "waiting: Still running", /^compose: .*`tri logs seed -f -n shop`/],
+  TaskRunning: [{ job: "seed", namespace: "shop" }, "waiting: Still running", /^compose: .*`tri logs seed -f -p shop`/],
   Blocked: [{ covered: silent }, "waiting: No response at shop/ from port 80", /^compose: make the program listen/],
   Restarting: [exit, "failing: Exited with code 1"],
   CrashLoop: [{ ...exit, ranMs: 0 }, "failing: Exited with code 1 (not-ready after 20 s)"],

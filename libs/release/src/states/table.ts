@@ -198,7 +198,7 @@ const TABLE: { readonly [N in StateName]: (state: NamedState<N>) => Meaning } = 
   CopyingPrimary: ({ pod }) => waiting(`${pod} copies the primary`),
   TaskRunning: ({ job, namespace }) => ({
     ...waiting("Still running"),
-    composeFix: `follow it with \`tri logs ${job} -f -n ${namespace}\`, or run \`tri up\` again with a longer --timeout`,
+    composeFix: `follow it with \`tri logs ${job} -f -p ${namespace}\`, or run \`tri up\` again with a longer --timeout`,
   }),
   Blocked: ({ covered }) => ({ ...meaningOf(covered), phase: "waiting" }),
 

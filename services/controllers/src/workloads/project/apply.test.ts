@@ -167,7 +167,7 @@ it("restarts only the ended pods of unchanged servers", () => {
   const attempts = ["web", "db", "task"].map((name) => attempt(workload(name), "unchanged"));
   expect(deleted(decideApply({ ...releasing([]), attempts, pods }))).toEqual(["Pod/web"]);
   const refused = decideApply({ ...releasing([]), attempts, pods, stepMs: 200_000 });
-  expect([deleted(refused), refused.status?.problems?.[0]?.message]).toEqual([[], "Pod/web was not deleted"]);
+  expect([deleted(refused), refused.status?.problems?.[0]?.message]).toEqual([[], "pod web was not deleted"]);
 });
 
 it("starts no renamed database beside the old one, whichever client requests it", () => {

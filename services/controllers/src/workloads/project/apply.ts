@@ -10,7 +10,7 @@ import {
   restartPatch,
 } from "@trireme/api";
 import { restrictionProblems, shieldingMembers } from "@trireme/compose";
-import { isPodCompleted } from "@trireme/contracts";
+import { isPodCompleted, nameInFile } from "@trireme/contracts";
 import {
   type Release,
   asMember,
@@ -257,7 +257,11 @@ export function decideClear(observed: InRelease & Pick<Planned, "members" | "pod
   if (elapsedMs > timeoutMs)
     return fail(
       observed,
-      left.map((one) => ({ id: "not-ready", message: `${idOf(one)} is still terminating`, fix: TERMINATING_FIX })),
+      left.map((one) => ({
+        id: "not-ready",
+        message: `${nameInFile(one)} is still terminating`,
+        fix: TERMINATING_FIX,
+      })),
     );
   const deletions = left.filter(({ metadata }) => !metadata.deletionTimestamp);
   return { deletions, abandoned: abandonedAmong(pods), recheckMs: RECHECK_MS };
@@ -311,6 +315,6 @@ function repeatedTasks(applied: Attempted, pods: readonly Pod[]): KubeObject[] {
 
 const notRestarted = (workload: KubeObject): ProjectProblem => ({
   id: "conflict",
-  message: `${idOf(workload)} was not restarted`,
-  fix: "`tri rollout restart` of the object shows the reason; then apply again",
+  message: `${nameInFile(workload)} was not restarted`,
+  fix: "`tri rollout restart` of the service shows the reason; then apply again",
 });

@@ -12,7 +12,7 @@ import {
   type StatefulSet,
   podSpecOf,
 } from "@trireme/api";
-import { isCancelRequested, isOutOfReach } from "@trireme/contracts";
+import { isCancelRequested, isOutOfReach, nameInFile } from "@trireme/contracts";
 import {
   type Release,
   hasChangedNothing,
@@ -181,7 +181,7 @@ export function decideRestore(state: Awaiting<ProjectRestore> & { readonly membe
   const left = members.filter(({ metadata }) => release.stopping?.includes(metadata.uid!));
   if (left.length === 0) return { status: advance(state, { ...release, stopping: undefined }, { message }) };
   if (state.now - release.startedAt > Math.max(timeBudget(state).timeoutMs, REFUSED_MS))
-    return reject(state, { id: "not-ready", message: `${idOf(left[0]!)} is still terminating` }, stopped);
+    return reject(state, { id: "not-ready", message: `${nameInFile(left[0]!)} is still terminating` }, stopped);
   return { deletions: left.filter(({ metadata }) => !metadata.deletionTimestamp), recheckMs: RECHECK_MS };
 }
 

@@ -99,7 +99,7 @@ it.each([
 
 it.each([
   ["web", "`tri rollback --data shop --to-revision 1`"],
-  ["redis", "revision 1 is applied, but redis did not become ready; see `tri why -n shop`"],
+  ["redis", "revision 1 is applied, but redis did not become ready; see `tri why -p shop`"],
 ])("a requested rollback offers older data only for a service that it has changed: %s", (name, text) => {
   const state = releasing([], { source: source(1), ...ROLLBACK, changed: ["web"] }, { onFailure: "Keep" });
   const revisions = [entry(1, "good"), { ...entry(2, "rejected"), backup: "b" }, { ...entry(1), rollback: true }];

@@ -147,7 +147,7 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
   if (release.kind === "AutomaticRollback") {
     const { remains, returnsTo } = release;
     const mayHaveMigrated = remains && (remains.tasks.length > 0 || dataRollbackCommand(failing.project, returnsTo));
-    const advice = mayHaveMigrated ? dataAdvice(failing, remains) : `; see \`tri why -n ${name}\``;
+    const advice = mayHaveMigrated ? dataAdvice(failing, remains) : `; see \`tri why -p ${name}\``;
     return finish(failing, "Failed", `the rollback to revision ${returnsTo} failed as well${advice}`, change);
   }
   if (release.kind === "Rollback") return finish(failing, "Failed", describeFailedRollback(failing, change), change);
@@ -165,7 +165,7 @@ function describeFailedRollback(failing: Failing, { services = [] }: ProjectStat
   const left = status!.revisions!.at(-2);
   const target = status!.revisions!.at(-1)!;
   const failed = `the rollback to revision ${target.revision} has failed`;
-  const why = `see \`tri why -n ${metadata.name}\``;
+  const why = `see \`tri why -p ${metadata.name}\``;
   if (spec.restore !== undefined) return `${failed}; ${why}`;
   const { changed } = failing.release;
   // Older data does not repair a service that the rollback has left as it was, such as one on a lost node.

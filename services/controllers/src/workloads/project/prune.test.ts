@@ -82,7 +82,7 @@ it("deletes a version of mounted files once nothing can use it", () => {
 it("ends a release whose deletions keep failing", () => {
   const decision = prune({ ...releasing([]), stepMs: 400_000 }, [member("ConfigMap", "held")]);
   expect([deleted(decision), result(decision)]).toEqual([[], "Failed"]);
-  expect(decision.status?.problems?.[0]?.message).toContain("ConfigMap/held");
+  expect(decision.status?.problems?.[0]?.message).toContain("config held");
 });
 
 it("keeps an object that has moved from the compose file to a manifest", () => {

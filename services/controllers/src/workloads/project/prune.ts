@@ -13,7 +13,7 @@ import {
   referencesOf,
 } from "@trireme/api";
 import { isConverted, isVersion } from "@trireme/compose";
-import { COPY_LABEL, urlsOf } from "@trireme/contracts";
+import { COPY_LABEL, nameInFile, urlsOf } from "@trireme/contracts";
 import type { Visit } from "@trireme/health";
 import {
   idOf,
@@ -76,7 +76,7 @@ function usedByPods(objects: readonly KubeObject[]): (member: KubeObject) => boo
 
 export const notDeleted = (object: KubeObject): ProjectProblem => ({
   id: "conflict",
-  message: `${idOf(object)} was not deleted`,
+  message: `${nameInFile(object)} was not deleted`,
   fix: "`tri delete` of the object shows the reason; then apply again",
 });
 

@@ -51,10 +51,7 @@ it("keeps the history while a skipped service remains", () => {
 
 it("fails if a member outlasts the timeout", () => {
   const decision = remove([workload("web")], {}, { stepMs: 301_000 });
-  expect([result(decision), decision.status?.problems?.[0]?.message]).toEqual([
-    "Failed",
-    "Deployment/web was not deleted",
-  ]);
+  expect([result(decision), decision.status?.problems?.[0]?.message]).toEqual(["Failed", "web was not deleted"]);
 });
 
 it("marks the images as spare, unless a service remains", () => {

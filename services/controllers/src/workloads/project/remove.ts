@@ -60,7 +60,7 @@ export function decideRemove(removing: Removing): Decision {
   if (isLate) {
     const problems = [...due, ...anonymous].slice(0, MAX_PROBLEMS).map((one) => ({
       ...notDeleted(one),
-      fix: `see \`tri describe ${one.kind} ${one.metadata.name} -n ${metadata.name}\`, then run \`tri down\` again`,
+      fix: `see \`tri ${podSpecOf(one) ? "why" : `describe ${one.kind}`} ${one.metadata.name} -p ${metadata.name}\`, then run \`tri down\` again`,
     }));
     return { status: finish(removing, "Failed", "the project is removed only in part", { problems }) };
   }
