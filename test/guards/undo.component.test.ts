@@ -125,3 +125,18 @@ it("undoes down --volumes of a project from before the kind Project", async () =
   await run("tri down -f . --volumes");
   expect(await undo()).toContain("volume data: restored");
 });
+
+it("describes the undo of down in the words of the file", async () => {
+  const services = {
+    web: { image: "v1", ports: ["8099:80"], volumes: ["data:/data"] },
+    seed: { image: "task", restart: "no" },
+  };
+  writeFileSync("compose.yaml", JSON.stringify({ services, volumes: { data: {} } }));
+  await run("tri apply --detach");
+  await until(() => claims().get("data"));
+  await until(() => run(`tri get statefulset/web job/seed -n ${name}`));
+  await run("tri down -f . --volumes");
+  const output = await run(`tri undo --dry-run -p ${name}`);
+  expect(output).toContain("- seed runs again from the start.");
+  expect(output).not.toMatch(/Job|Service|StatefulSet|Namespace|claim|workload/);
+});

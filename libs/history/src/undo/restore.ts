@@ -8,6 +8,7 @@ import {
   controllerOf,
   finishedCondition,
   isPodTerminal,
+  podTemplateOf,
 } from "@trireme/api";
 import {
   PART_OF_LABEL,
@@ -283,12 +284,13 @@ function restoreOne(deleted: Deleted, uids: ReadonlyMap<string, string>): Pick<D
     .filter(({ uid }) => !uids.has(uid))
     .map((owner) => `${name} comes back without its owner ${describeObject(owner)}, which no longer exists.`);
   const data = restoreData(deleted, desired);
+  const managed = withField(before, ["metadata", "managedFields"], managedFields);
   return {
     steps: [
       ...data.steps,
       { verb: "create", object, desired: data.desired, status: revertedStatus(before), managedFields },
     ],
-    losses: [...orphaned, ...data.losses, ...lossesOf(before, name)],
+    losses: [...orphaned, ...data.losses, ...lossesOf(managed, name)],
   };
 }
 
@@ -331,7 +333,15 @@ export function volumeRef(name: string): Omit<ObjectRef, "uid"> {
   return { apiVersion: "v1", kind: "PersistentVolume", resource: "persistentvolumes", name };
 }
 
+/** A project keeps its revisions, and publishes the same ports again. */
+function lossesInProject(object: KubeObject): string[] {
+  if (object.kind === "Job") return [`${nameInFile(object)} runs again from the start.`];
+  if (object.kind === "CronJob") return [`${nameInFile(object)} skips the runs that it has missed.`];
+  return podTemplateOf(object) ? ["Pods are replaced: their memory and their files outside of volumes are lost."] : [];
+}
+
 function lossesOf(object: KubeObject, name: string): string[] {
+  if (isFromComposeFile(object) && object.kind !== "Namespace") return lossesInProject(object);
   const pods = "Pods are replaced: their memory and their files outside of claims, as in emptyDir volumes, are lost.";
   switch (builtInKind(object)) {
     case "Namespace":
