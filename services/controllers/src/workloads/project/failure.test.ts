@@ -31,6 +31,12 @@ it("names the revision for a rollback only after the release that was left in pl
   expect(next.status).not.toHaveProperty("rollbackRevision");
 });
 
+it("advises no rollback for a restart that is left in place", () => {
+  const restart = { source: source(1), baseline: { ...BASELINE, restartedAt: { web: "" } } };
+  const { status } = fail(releasing([], restart, { onFailure: "Keep" }), []);
+  expect([status?.message, status?.rollbackRevision]).toEqual(["the release stays in place", undefined]);
+});
+
 it("records the duration of a release, but not for a revision of an earlier request", () => {
   const state = releasing([]);
   const { generation = 0 } = state.project.metadata;

@@ -151,7 +151,9 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
     return finish(failing, "Failed", `the rollback to revision ${returnsTo} failed as well${advice}`, change);
   }
   if (release.kind === "Rollback") return finish(failing, "Failed", describeFailedRollback(failing, change), change);
-  const good = fallback(failing);
+  // A restart has the version of the last good revision, so a requested rollback would change nothing.
+  const target = fallback(failing);
+  const good = target?.digest === release.source.digest ? undefined : target;
   const { held = [] } = release;
   const waiting = held.length > 0 ? `; the next apply updates ${held.join(", ")}` : "";
   const advice = good ? `; \`tri rollback ${name} --to-revision ${good.revision}\` restores the last good version` : "";
