@@ -273,7 +273,7 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
 }
 
 function failedRun({ name, workload }: Service): Explanation {
-  const fix = sh`tri logs ${name} --tail 50 -n ${workload.object.metadata.namespace}`;
+  const fix = inScopeOf(workload.object, sh`tri logs ${name} --tail 50`);
   return { reason: `the last run of ${name} has failed`, fix };
 }
 

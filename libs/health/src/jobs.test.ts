@@ -33,7 +33,7 @@ describe("a scheduled service", () => {
     ["its run was interrupted", run(failure), []],
     ["its run had not ended, and was stopped for a newer version", run(failure, SUPERSEDED), []],
   ])("fails with the reason: %s", (reason, job, pods) => {
-    const fix = "tri logs report --tail 50 -n blog";
+    const fix = "tri logs report --tail 50 -p blog";
     expect(alertsAfter(30, [service(), job], pods)).toMatchObject([{ type: "JobFailed", reason, fix }]);
   });
 
@@ -45,13 +45,13 @@ describe("a scheduled service", () => {
 
   it("is late five minutes after the first time that a hung run has skipped", () => {
     const workloads = [service({ lastScheduleTime: at(300) }), run()];
-    const fix = "tri stop report -n blog && tri start report -n blog";
+    const fix = "tri stop report -p blog && tri start report -p blog";
     expect([alertsAfter(350, workloads), alertsAfter(390, workloads)]).toMatchObject([[], [{ type: "JobLate", fix }]]);
   });
 
   it("names a missed run, until a manual run succeeds", () => {
     const reason = expect.stringMatching(/^its run of \S+ \d\d:\d\d UTC was not started$/);
-    expect(alertsAfter(390, [service()])).toMatchObject([{ reason, fix: "tri run -n blog --rm report" }]);
+    expect(alertsAfter(390, [service()])).toMatchObject([{ reason, fix: "tri run -p blog --rm report" }]);
     expect(alertsAfter(390, [service({ lastSuccessfulTime: at(0) })])).toEqual([]);
   });
 });

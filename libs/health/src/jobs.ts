@@ -45,7 +45,7 @@ function explainFailure(cronJob: CronJob, failed: Job, pods: readonly Pod[]): Ex
   // The logs of a service omit its manual runs.
   if (!isComposeService(cronJob) || isManualRun(failed)) return { reason, fix: whyCommand(failed) };
   const { name, namespace } = cronJob.metadata;
-  const fix = sh`tri logs ${name} --tail 50 -n ${namespace}`;
+  const fix = sh`tri logs ${name} --tail 50 -p ${namespace}`;
   if (isSuperseded(failed)) return { reason: "its run had not ended, and was stopped for a newer version", fix };
   const own = pods.filter((pod) => controllerOf(pod)?.uid === failed.metadata.uid);
   const hasExited = own.some(({ status }) => status?.containerStatuses?.some(({ state }) => state?.terminated));
@@ -71,14 +71,14 @@ function explainDelay({ timers }: Context, { object, jobs, pods }: Workload): Ex
   if (active) {
     // The times that a compose service skips advance its `lastScheduleTime`.
     if (!isOverdue(dueAfter(active.metadata.creationTimestamp))) return undefined;
-    const fix = sh`tri stop ${name} -n ${namespace} && tri start ${name} -n ${namespace}`;
+    const fix = sh`tri stop ${name} -p ${namespace} && tri start ${name} -p ${namespace}`;
     return { reason: "its previous run has not ended, so later runs are skipped", fix };
   }
   // A manual run that has succeeded makes up for a missed run.
   const due = Math.max(dueAfter(lastScheduleTime), dueAfter(lastSuccessfulTime));
   if (!isOverdue(due)) return undefined;
   const reason = `its run of ${formatRunTime(cronJob, due)} was not started`;
-  return { reason, fix: sh`tri run -n ${namespace} --rm ${name}` };
+  return { reason, fix: sh`tri run -p ${namespace} --rm ${name}` };
 }
 
 function startAfter(cronJob: CronJob, time: number): number {

@@ -206,7 +206,7 @@ function alertOf(context: ProbationContext, probation: Probation, service: strin
     since: formatTime(now),
     summary: `${change ? "" : `revision ${revision} of `}${namespace} began to fail requests`,
     reason: `after ${event}, the failed requests of ${service} rose ${rise}${paths}${commitClause(change ?? latest)}`,
-    fix: change ? `tri logs --since ${change.time} -n ${namespace}` : fixOf(context),
+    fix: change ? `tri logs --since ${change.time} -p ${namespace}` : fixOf(context),
   };
 }
 

@@ -107,7 +107,7 @@ it("a second restart does not move the blame back to the release", () => {
 
 it("a restart is judged long after the release, and a later release does not inherit its errors", () => {
   const world = servedUntil(3000).run(60, { ...restart(3000), ...visitors(3) });
-  const blamed = [{ summary: "blog began to fail requests", fix: `tri logs --since ${at(3000)} -n blog` }];
+  const blamed = [{ summary: "blog began to fail requests", fix: `tri logs --since ${at(3000)} -p blog` }];
   expect(problemsOf(world)).toMatchObject(blamed);
   const later = project("Succeeded", { revisions: [FIRST, SECOND, entry(3, 3060)] });
   expect(problemsOf(world.run(120, { project: later }))).toMatchObject(blamed);

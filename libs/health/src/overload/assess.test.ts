@@ -322,7 +322,7 @@ it("reports an autoscaler that cannot read its metric for a minute", () => {
   const world = released();
   expect(watch(world, 55, inactive("FailedGetObjectMetric"))).toEqual(["Healthy"]);
   expect(watch(world, 10)).toEqual([
-    "web does not scale: its autoscaler cannot read its metric | tri why deployment/web -n blog",
+    "web does not scale: its autoscaler cannot read its metric | tri why web -p blog",
   ]);
 });
 
