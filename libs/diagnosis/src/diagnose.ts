@@ -11,7 +11,13 @@ import { withAutoscaler, withOverload } from "./overload.ts";
 import { diagnosePod, diagnosePods } from "./pod.ts";
 import { diagnoseProject } from "./project.ts";
 import { diagnoseService } from "./service.ts";
-import { diagnoseDaemonSet, diagnoseDeployment, diagnoseJob, diagnoseStatefulSet } from "./workload.ts";
+import {
+  diagnoseCronJob,
+  diagnoseDaemonSet,
+  diagnoseDeployment,
+  diagnoseJob,
+  diagnoseStatefulSet,
+} from "./workload.ts";
 
 const BY_RESOURCE: Readonly<Record<string, (facts: Facts, object: never) => Diagnosis>> = {
   pods: diagnosePod,
@@ -24,6 +30,7 @@ const BY_RESOURCE: Readonly<Record<string, (facts: Facts, object: never) => Diag
   "statefulsets.apps": diagnoseStatefulSet,
   "daemonsets.apps": diagnoseDaemonSet,
   "jobs.batch": diagnoseJob,
+  "cronjobs.batch": diagnoseCronJob,
   "ingresses.networking.k8s.io": diagnoseIngress,
   "projects.trireme.dev": (facts, project) =>
     diagnoseProject(facts, project, (one) =>

@@ -20,7 +20,7 @@ const LOCAL = {
   autoscalers: api.HORIZONTALPODAUTOSCALERS,
 };
 
-/** Resources that are only needed for a Project. */
+/** Resources that are only needed for a Project or a CronJob. */
 const MEMBERS = { statefulSets: api.STATEFULSETS, daemonSets: api.DAEMONSETS, jobs: api.JOBS };
 
 /** Resources that the scheduler reads in all namespaces. They are only needed if a pod is unscheduled. */
@@ -68,16 +68,17 @@ type Pause = () => Promise<void> | undefined;
 
 /**
  * Lists the objects needed for diagnoses in a namespace. Lists nothing if `namespace` is undefined, as for a node.
- * `pause` is called between the steps of work that grows with the cluster. A Project needs `hasProject`.
+ * `pause` is called between the steps of work that grows with the cluster. `kinds` are those of the subjects.
  */
 export async function gatherFacts(
   list: List,
   namespace: string | undefined,
   now: number,
-  { pause, hasProject }: { readonly pause?: Pause; readonly hasProject?: boolean } = {},
+  { pause, kinds = [] }: { readonly pause?: Pause; readonly kinds?: readonly string[] } = {},
 ): Promise<Facts> {
   if (namespace === undefined) return { now };
-  const local: Facts = { now, ...(await listEach(list, hasProject ? { ...LOCAL, ...MEMBERS } : LOCAL, namespace)) };
+  const needsMembers = kinds.includes("Project") || kinds.includes("CronJob");
+  const local: Facts = { now, ...(await listEach(list, needsMembers ? { ...LOCAL, ...MEMBERS } : LOCAL, namespace)) };
   const acme = local.ingresses?.filter(contracts.usesAcme) ?? [];
   const facts = acme.length > 0 ? { ...local, ...(await acmeFacts(list, namespace, acme)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;

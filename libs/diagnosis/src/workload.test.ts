@@ -1,8 +1,8 @@
-import { type Deployment, RESTARTED_AT } from "@trireme/api";
+import { type CronJob, type Deployment, RESTARTED_AT } from "@trireme/api";
 import { COMPOSE_MANAGER } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { Facts } from "./facts.ts";
-import { diagnoseDeployment } from "./workload.ts";
+import { diagnoseCronJob, diagnoseDeployment } from "./workload.ts";
 
 const REVISION = "deployment.kubernetes.io/revision";
 
@@ -54,4 +54,19 @@ it.each([
   ];
   const facts = { now: 0, replicaSets, pods: [podOf("new")] } as unknown as Facts;
   expect(diagnoseDeployment(facts, deployment).fixes.map(({ command }) => command)).toEqual(commands);
+});
+
+it.each([
+  [[], true, "is scheduled; next run 1970-01-01 03:00 UTC"],
+  [["Failed", "Complete"], true, "is scheduled, and its last run has completed; next run 1970-01-01 03:00 UTC"],
+  [["Complete", "Failed"], false, "is scheduled, and its last run has failed: no; next run 1970-01-01 03:00 UTC"],
+])("explains a schedule after the runs %j", (ends, healthy, message) => {
+  const cronJob = object("CronJob", "report", "", "", { schedule: "0 3 * * *", jobTemplate: { spec: runs("a") } });
+  const jobs = ends.map((type, index) => {
+    const { metadata, spec } = object("Job", `report-${index}`, "report", "", runs("a"));
+    const status = { conditions: [{ type, status: "True", message: "no" }] };
+    return { metadata: { ...metadata, creationTimestamp: `2026-01-0${index + 1}T03:00:00Z` }, spec, status };
+  });
+  const facts = { now: 0, jobs: jobs.toReversed() } as unknown as Facts;
+  expect(diagnoseCronJob(facts, cronJob as unknown as CronJob)).toMatchObject({ healthy, message });
 });

@@ -1,4 +1,5 @@
 import {
+  type CronJob,
   type DaemonSet,
   type Deployment,
   type Job,
@@ -9,7 +10,14 @@ import {
   isConditionTrue,
   templatesEqual,
 } from "@trireme/api";
-import { isComposeService, isPodCompleted, isReleased, isStopped, replicatedClaimOf } from "@trireme/contracts";
+import {
+  describeNextRun,
+  isComposeService,
+  isPodCompleted,
+  isReleased,
+  isStopped,
+  replicatedClaimOf,
+} from "@trireme/contracts";
 import { diagnoseDatabase } from "./database.ts";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";
@@ -79,6 +87,18 @@ export function diagnoseDaemonSet(facts: Facts, set: DaemonSet): Diagnosis {
   if (wanted > 0) return diagnoseReplicas(facts, set, set, { wanted, ready, updated, total });
   const fixes = [{ description: "Compare them with the nodes", command: "tri describe nodes" }];
   return problem(set, "has no pods: no node matches its node selector, affinity and tolerations", { fixes });
+}
+
+/** Explains a schedule by its latest run. */
+export function diagnoseCronJob(facts: Facts, cronJob: CronJob): Diagnosis {
+  if (cronJob.spec.suspend) return healthy(cronJob, isStopped(cronJob) ? "is stopped" : "is suspended");
+  const startOf = ({ metadata }: Job): string => metadata.creationTimestamp ?? "";
+  const runs = ownedBy(facts.jobs, cronJob).toSorted((a, b) => startOf(a).localeCompare(startOf(b)));
+  const latest = runs.length === 0 ? undefined : diagnoseJob(facts, { ...runs.at(-1)!, kind: "Job" });
+  const next = describeNextRun(cronJob, facts.now);
+  if (latest === undefined) return healthy(cronJob, `is scheduled; ${next}`);
+  const { causes, healthy: isHealthy, message } = latest;
+  return problem(cronJob, `is scheduled, and its last run ${message}; ${next}`, { causes, healthy: isHealthy });
 }
 
 export function diagnoseJob(facts: Facts, job: Job): Diagnosis {

@@ -26,7 +26,7 @@ export async function diagnoseAs(
     },
     subjects.find(({ resource }) => resource.namespaced)?.object.metadata.namespace,
     Date.now(),
-    { pause: () => slice.pause(), hasProject: subjects.some(({ resource }) => resource.kind === "Project") },
+    { pause: () => slice.pause(), kinds: subjects.map(({ resource }) => resource.kind) },
   );
   const diagnoses: Diagnosis[] = [];
   for (const { resource, object } of subjects) {

@@ -164,7 +164,8 @@ function routeOf(service: Service, { dest, host, path, port, proto }: Location, 
     const fix = HOST.test(canonical) ? `write it as ${canonical}` : "use names such as a.example.com or *.example.com";
     at.fail(`the cluster's proxy cannot match the host "${host}"`, fix);
   }
-  if (!/^\/[\w/.~-]*$/.test(path)) at.fail(`the cluster's proxy cannot match the path "${path}"`, "use a prefix such as /api/");
+  if (!/^\/[\w/.~-]*$/.test(path))
+    at.fail(`the cluster's proxy cannot match the path "${path}"`, "use a prefix such as /api/");
   if (proto && !/^(?:http|grpc)s?$/.test(proto))
     at.fail(`the ingress proxy does not support the protocol ${proto}`, "put a web server in front of the service");
   const [only = 80, ...others] = exposedPorts(service);

@@ -121,7 +121,7 @@ async function diagnoseAll(client: ApiClient, targets: readonly Target[], failur
       },
       namespace,
       Date.now(),
-      { hasProject: group.some(({ resource }) => resource.kind === PROJECTS.kind) },
+      { kinds: group.map(({ resource }) => resource.kind) },
     );
     for (const { resource, object } of group) {
       const diagnosis = await withLogs(client, namespace ?? "", diagnose(facts, resource, object));
