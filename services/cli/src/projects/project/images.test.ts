@@ -86,7 +86,7 @@ describe("resolveImages", () => {
     const pull = { pull: "always" } as const;
     await expect(resolve(cluster, pushed, pull)).rejects.toThrow("was pushed for this project");
     await expect(resolve(cluster, { ...pushed, ...pull })).rejects.toThrow("was pushed for this project");
-    expect((await resolve(cluster, pushed, { isPlan: true })).notes).toContain("image rm nginx:1 -n shop");
+    expect((await resolve(cluster, pushed, { isPlan: true })).notes).toContain("image rm nginx:1 -p shop");
     expect((await resolve(cluster, pushed)).notes).toBe("");
     expect((await resolve(cluster, { ...pushed, pull: "never" }, pull)).notes).toBe("");
     expect((await resolve(cluster, { image: "nginx:2" }, pull)).notes).toBe("");
