@@ -38,6 +38,12 @@ function patchOf({ kind = "" }: KubeObject, saved: string | null, replicas: numb
   return { metadata, spec: { template: { spec: { nodeSelector: { [STOPPED]: saved && "true" } } } } };
 }
 
+/** Returns the number of replicas that a service with `autoscale` keeps. An apply that omits the field would reset it. */
+export function keptReplicas(live: KubeObject, applied: KubeObject): number | undefined {
+  if (!isComposeService(applied) || (applied as Partial<Deployment>).spec?.replicas !== undefined) return undefined;
+  return (live as Partial<Deployment>).spec?.replicas;
+}
+
 /** Whether a service with `autoscale` has been scaled to zero, where its autoscaler is inactive. */
 function isScaledToZero(live: KubeObject, applied: KubeObject): boolean {
   if (!SCALABLE.has(applied.kind ?? "") || !isComposeService(applied)) return false;

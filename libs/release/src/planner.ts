@@ -4,6 +4,7 @@ import {
   type AppliedObject,
   CONFIGMAPS,
   type ConfigMap,
+  type Deployment,
   type KubeObject,
   MAX_MANIFEST_BYTES,
   MAX_MANIFEST_OBJECTS,
@@ -47,6 +48,7 @@ import {
   hasBackups,
 } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
+import { keptReplicas } from "./overrides.ts";
 import { withLiveStorage } from "./rollback-data.ts";
 import {
   type Change,
@@ -142,12 +144,12 @@ export function changeOf(object: KubeObject, before: KubeObject | undefined, aft
 /** Dry-runs an object whose live form is `before`. Returns {@link REJECTIONS} in the change, and throws other errors. */
 export async function planObject(api: Api, applied: Applied, before: KubeObject | undefined): Promise<Change> {
   const { object } = applied;
+  const replicas = before && applied.fieldManager === COMPOSE_MANAGER ? keptReplicas(before, object) : undefined;
+  const sent = replicas === undefined ? object : { ...object, spec: { ...(object as Deployment).spec, replicas } };
   let warnings: string[] = [];
   try {
-    const after = await applyObject(api, applied, {
-      dryRun: true,
-      onWarnings: (text) => (warnings = parseWarnings(text)),
-    });
+    const onWarnings = (text: string) => (warnings = parseWarnings(text));
+    const after = await applyObject(api, { ...applied, object: sent }, { dryRun: true, onWarnings });
     return { ...changeOf(object, before, after), warnings };
   } catch (thrown) {
     if (!hasCode(thrown, REJECTIONS)) throw thrown;

@@ -2,7 +2,6 @@ import {
   CONTROLLERREVISIONS,
   DAEMONSETS,
   DEPLOYMENTS,
-  type Deployment,
   type KubeObject,
   PODS,
   type Pod,
@@ -14,7 +13,7 @@ import {
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
 import { type ApiClient, type ResourceClient, type ResourceRef, errorFromResponse, queryString } from "@trireme/client";
-import { IMAGE_API_PATH, type ProjectImageList, isComposeService, isPinnedImageName } from "@trireme/contracts";
+import { IMAGE_API_PATH, type ProjectImageList, isPinnedImageName } from "@trireme/contracts";
 import type { Probe, Site, Visit } from "@trireme/health";
 import {
   type Change,
@@ -22,6 +21,7 @@ import {
   applyObject,
   asApplied,
   changeOf,
+  keptReplicas,
   listMembers,
   planObject,
   resumePatch,
@@ -189,9 +189,8 @@ export class Members {
 
   /** An apply resets a field that it no longer sets, so a service that gets an autoscaler would fall to one replica. */
   private async keepReplicas(object: KubeObject, before: KubeObject): Promise<KubeObject> {
-    const { replicas } = (before as Partial<Deployment>).spec ?? {};
-    if (!isComposeService(object) || replicas === undefined || (object as Deployment).spec.replicas !== undefined)
-      return before;
+    const replicas = keptReplicas(before, object);
+    if (replicas === undefined) return before;
     const { name, resourceVersion } = before.metadata;
     const { apiVersion, kind } = object;
     const body = { apiVersion, kind, metadata: { name, resourceVersion }, spec: { replicas } };
