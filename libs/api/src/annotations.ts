@@ -177,6 +177,11 @@ export const REQUESTS = annotation("trireme.dev/requests", "Project", "apiserver
 /** The cluster IP also forwards the ports that the Service does not list, and to unready pods if none is ready. */
 export const ALL_PORTS = annotation("trireme.dev/all-ports", "Service", "client", "boolean");
 /**
+ * Ends in a port of the Service and the hash of a pod template, as in `8080-TCP.5d8f7c`. The value replaces the
+ * `targetPort` for those pods. A release sets it until the pods with the new port have passed.
+ */
+export const KEPT_PORT = annotation("kept-port.trireme.dev/", "Service", "controller", "integer");
+/**
  * Among the Services of a namespace on which it is `true`, a name resolves to the ready pods rather than to the cluster
  * IP. With any value, as with `trireme.dev/all-ports`, the pods have the names of Docker's containers.
  */

@@ -48,6 +48,7 @@ export * from "./compose/published-ports.ts";
 export * from "./compose/published-urls.ts";
 export * from "./compose/releases.ts";
 export * from "./compose/schedules.ts";
+export * from "./compose/target-ports.ts";
 export { isStopped } from "./compose/stopped.ts";
 export { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "./controller-accounts.ts";
 export * from "./balancing.ts";

@@ -10,11 +10,11 @@ import {
 } from "@trireme/api";
 import {
   NGINX_PREFIX,
-  TARGET_PORT,
   isPlainPath,
   parseSiteCheck,
   schemeOf,
   selectableLabelsOf,
+  targetPortOf,
   urlsOf,
 } from "@trireme/contracts";
 
@@ -132,15 +132,12 @@ function routedSites({ metadata: { annotations = {} }, spec }: Ingress): Site[] 
 
 /** Returns the port of a pod, or of a template, that a site leads to. Undefined if the site does not lead there. */
 export function portOf({ backend, port }: Site, template: PodTemplateSpec): number | undefined {
-  const { metadata, spec } = template;
   const { selector = {}, ports = [] } = backend?.spec ?? {};
   const keys = Object.keys(selector);
   const labels = selectableLabelsOf(template);
   if (keys.length === 0 || keys.some((key) => labels[key] !== selector[key])) return undefined;
   const found = ports.find((one) => one.port === port || one.name === port);
-  const target = Number(metadata?.annotations?.[TARGET_PORT + found?.name]) || found?.targetPort || found?.port;
-  if (typeof target !== "string") return target;
-  return spec?.containers.flatMap((one) => one.ports ?? []).find(({ name }) => name === target)?.containerPort;
+  return found && targetPortOf(backend!, found, template);
 }
 
 /** Whether the containers of a pod are ready. It may still await its readiness gate. */

@@ -27,8 +27,8 @@ import { pinToRelease } from "./old-pods.ts";
 import { type Port, containerPorts } from "./ports.ts";
 import { autoscalerSpec } from "./scaling/autoscaler.ts";
 
-/** Replaces any number of pods in two steps. */
-const DEFAULT_SURGE = "50%";
+/** All new pods start beside the old ones, so that visitors change to the new version in one step. */
+const ALL_AT_ONCE = "100%";
 
 const UNLIMITED_RETRIES = 2 ** 31 - 1;
 const MAX_ATTEMPTS = "deploy.restart_policy.max_attempts";
@@ -331,8 +331,8 @@ function strategyOf({ source }: Service, isExclusive: boolean): object {
   const parallelism = source.given("deploy.update_config.parallelism")?.integer();
   const stopsFirst = order === undefined ? isExclusive : order === "stop-first";
   if (stopsFirst && !isReplicated(source)) return { type: "Recreate" };
-  const usual = stopsFirst || order !== undefined ? 1 : DEFAULT_SURGE;
-  return rollingUpdate(parallelism === 0 ? "100%" : (parallelism ?? usual), stopsFirst);
+  const usual = stopsFirst ? 1 : ALL_AT_ONCE;
+  return rollingUpdate(parallelism === 0 ? ALL_AT_ONCE : (parallelism ?? usual), stopsFirst);
 }
 
 function rollingUpdate(step: number | string, stopsFirst: boolean): object {

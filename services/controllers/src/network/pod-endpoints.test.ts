@@ -1,11 +1,11 @@
 import type { Node, PersistentVolume, Pod } from "@trireme/api";
 import {
-  COMPOSE_MANAGER,
   LOCAL_PATH_PROVISIONER,
   MAX_LOSS,
   NODE_SHUT_DOWN,
   ONE_OFF,
   PRIMARY_LABELS,
+  WARM_UP_SECONDS,
   scopeLabels,
 } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
@@ -28,12 +28,12 @@ it.each([
 });
 
 it.each([
-  ["kubectl", true],
-  [COMPOSE_MANAGER, false],
-])("publishes the pod of a lost node in a Service of %s: %s", (manager, ready) => {
-  const service = { metadata: { name: "web", managedFields: [{ manager }] }, spec: { publishNotReadyAddresses: true } };
+  ["a manifest", true, {}],
+  ["a compose file", false, { [WARM_UP_SECONDS]: "6" }],
+])("publishes the pod of %s on a lost node: %s", (_, ready, annotations) => {
+  const service = { metadata: { name: "web" }, spec: { publishNotReadyAddresses: true } };
   const lost = { metadata: { name: "n" }, status: { conditions: [{ type: "Ready", status: "Unknown" }] } };
-  const pods = [{ ...pod, metadata: { name: "web-0" } }];
+  const pods = [{ ...pod, metadata: { name: "web-0", annotations } }];
   const { groups } = endpointGroups({ service, pods, nodeOf: () => lost, now: 0 });
   expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready } }] }]);
 });

@@ -6,29 +6,29 @@ import {
   type PersistentVolume,
   type Pod,
   type Service,
+  controllerOf,
   findCondition,
   isPodTerminal,
   isUnicastIpv4,
   parseIpv4,
-  parsePort,
 } from "@trireme/api";
 import {
   LOST_REASONS,
   NODE_SHUT_DOWN,
   ONE_OFF,
-  TARGET_PORT,
   holderOf,
+  isComposeService,
   isOutOfService,
   isPodCompleted,
   isPrimary,
-  isReleased,
   maxLossOf,
   scopeLabelOf,
+  targetPortOf,
 } from "@trireme/contracts";
 import { volumesIn } from "../shared/failover.ts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
-import { decideTraffic } from "./release-traffic.ts";
+import { type DeploymentOf, decideTraffic } from "./release-traffic.ts";
 import { type EndpointGroup, podsOf } from "./service-pods.ts";
 
 /** Input to {@link endpointGroups}. */
@@ -41,6 +41,7 @@ export interface EndpointSources {
   /** Looks up the lock of a database in the Service's namespace. */
   readonly lockOf?: (scope: string) => Endpoints | undefined;
   readonly volumesOf?: (pod: Pod) => readonly PersistentVolume[];
+  readonly deploymentOf?: DeploymentOf;
   readonly now: number;
 }
 
@@ -51,6 +52,11 @@ export function sourcesOf(caches: Informers, service: Service, now: number): End
     nodeOf: (name) => caches.nodes.get("", name),
     lockOf: (scope) => caches.endpoints.get(service.metadata.namespace ?? "", scope),
     volumesOf: (pod) => volumesIn(caches, pod),
+    deploymentOf(pod) {
+      const { namespace = "" } = pod.metadata;
+      const set = caches.replicaSets.get(namespace, controllerOf(pod)?.name ?? "");
+      return set && caches.deployments.get(namespace, controllerOf(set)?.name ?? "");
+    },
     now,
   };
 }
@@ -69,7 +75,7 @@ export function endpointGroups(sources: EndpointSources): ServiceEndpoints {
   const { service, pods, nodeOf, now } = sources;
   // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere, if another pod serves.
   const reporting = pods.filter((pod) => !isLost(nodeOf(pod.spec.nodeName ?? "")));
-  const { serving, changesInMs } = decideTraffic(reporting, now);
+  const { serving, changesInMs } = decideTraffic(reporting, now, sources.deploymentOf);
   const groups = new Map<string, { ports: EndpointPort[]; endpoints: Endpoint[] }>();
   for (const pod of pods) {
     const address = parseIpv4(pod.status?.podIP);
@@ -124,9 +130,7 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] {
   const ports: EndpointPort[] = [];
   for (const port of service.spec.ports ?? []) {
     const protocol = port.protocol ?? "TCP";
-    const pinned = service.spec.type === "LoadBalancer" && pod.metadata.annotations?.[TARGET_PORT + port.name];
-    const number =
-      parsePort(Number(pinned || NaN)) ?? targetPort(port.targetPort ?? port.port, port.port, protocol, pod);
+    const number = targetPortOf(service, port, pod);
     if (number === undefined) continue;
     ports.push({
       name: port.name ?? "",
@@ -138,25 +142,13 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] {
   return ports;
 }
 
-function targetPort(target: number | string, port: number, protocol: string, pod: Pod): number | undefined {
-  if (typeof target === "number") return target === 0 ? port : target;
-  const sidecars = (pod.spec.initContainers ?? []).filter((container) => container.restartPolicy === "Always");
-  for (const container of [...pod.spec.containers, ...sidecars]) {
-    for (const containerPort of container.ports ?? []) {
-      if (containerPort.name === target && (containerPort.protocol ?? "TCP") === protocol)
-        return containerPort.containerPort;
-    }
-  }
-  return undefined;
-}
-
 function endpointOf(service: Service, pod: Pod, address: string, node: Node | undefined, serving: boolean): Endpoint {
   const { name, namespace, uid } = pod.metadata;
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   // A pod of `tri run` is published only by its own Services.
   const isGuest = pod.metadata.labels?.[ONE_OFF] !== undefined && service.spec.selector?.[ONE_OFF] === undefined;
   // Docker's DNS has the containers that are starting, but not those of a lost machine.
-  const isGone = isLost(node) && isReleased(service);
+  const isGone = isLost(node) && isComposeService(pod);
   const ready = (service.spec.publishNotReadyAddresses === true && !isGuest && !isGone) || (serving && !terminating);
   const zone = node?.metadata.labels?.["topology.kubernetes.io/zone"];
   return {

@@ -1,4 +1,4 @@
-import { PROVEN, type Pod, formatTime } from "@trireme/api";
+import { type Deployment, PROVEN, type Pod, formatTime } from "@trireme/api";
 import { MANIFEST_SERVICE, PORTS_CLOSED, SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { decideTraffic } from "./release-traffic.ts";
@@ -68,4 +68,22 @@ it("an added pod serves before it listens only if no other pod does", () => {
   expect(servesBeside(pod("a1", 60))).toBe(false);
   expect(servesBeside(pod("a1", 60, { deleted: true }))).toBe(true);
   expect(servesBeside()).toBe(true);
+});
+
+const OLD = [pod("a1", 60), pod("a2", 60)];
+const proven = (one: Pod): Pod => ({
+  ...one,
+  metadata: { ...one.metadata, annotations: { ...one.metadata.annotations, [PROVEN]: "true" } },
+});
+
+it.each([
+  ["the old pods serve alone until all new ones have passed", [...OLD, pod("b1", 9), pod("b2", 2)], "a1 a2"],
+  ["then the new pods serve alone", [pod("b1", 9), pod("b2", 6), ...OLD], "b1 b2"],
+  ["a rollback waits for all its pods", [...OLD, proven(pod("b1", 1))], "a1 a2"],
+  ["but not for their warm-up", [...OLD, proven(pod("b1", 1)), proven(pod("b2", 0))], "b1 b2"],
+  ["both versions serve if neither has all replicas", [pod("a1", 60), pod("b1", 9), pod("b2", 2)], "a1 b1"],
+])("with two replicas, %s", (_, pods, names) => {
+  const deployment = { spec: { replicas: 2 } } as Deployment;
+  const { serving } = decideTraffic(pods, NOW, () => deployment);
+  expect([...serving].map(({ metadata }) => metadata.name).join(" ")).toBe(names);
 });

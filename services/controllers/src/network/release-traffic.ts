@@ -1,10 +1,11 @@
-import { PROVEN, type Pod, controllerOf, findCondition } from "@trireme/api";
+import { type Deployment, PROVEN, type Pod, controllerOf, findCondition } from "@trireme/api";
 import {
   MANIFEST_SERVICE,
   OBSERVATION_SECONDS,
   PORTS_CLOSED,
   SERVE_UNREADY,
   WARM_UP_SECONDS,
+  isComposeService,
   isPodCompleted,
 } from "@trireme/contracts";
 import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
@@ -16,8 +17,10 @@ export interface Traffic {
   readonly changesInMs: number | undefined;
 }
 
+export type DeploymentOf = (pod: Pod) => Deployment | undefined;
+
 /** Decides which pods of a Service serve: the ready ones, unless `WARM_UP_SECONDS` or `SERVE_UNREADY` applies. */
-export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
+export function decideTraffic(pods: readonly Pod[], now: number, deploymentOf?: DeploymentOf): Traffic {
   const ready = preferListening(pods.filter((pod) => isReady(pod) && !isPodCompleted(pod)));
   const active = ready.filter(isActive);
   if (active.length === 0)
@@ -26,6 +29,7 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
   const oldest = active.reduce((a, b) => (createdAt(b) < createdAt(a) ? b : a));
   const serving = new Set(ready);
   const replaced = active.filter((pod) => releaseOf(pod) === releaseOf(oldest));
+  const passed = new Set(active);
   let changesInMs: number | undefined;
   for (const pod of ready) {
     const seconds = warmUpSeconds(pod);
@@ -37,9 +41,30 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
     // The old pod stays in reserve, and serves again if the new one fails.
     const idle = isProven ? replaced.pop() : pod;
     if (idle !== undefined) serving.delete(idle);
+    if (!isProven) passed.delete(pod);
     changesInMs = Math.min(changesInMs ?? leftMs, leftMs);
   }
+  for (const [deployment, own] of Map.groupBy(active.filter(isComposeService), (pod) => deploymentOf?.(pod))) {
+    const chosen =
+      deployment &&
+      completeRelease(
+        deployment,
+        own.filter((pod) => passed.has(pod)),
+      );
+    if (chosen === undefined) continue;
+    for (const pod of own) serving.delete(pod);
+    for (const pod of chosen) serving.add(pod);
+  }
   return { serving, changesInMs };
+}
+
+/**
+ * Returns the pods of the latest release of which all replicas have passed. They serve alone, since a page of one version
+ * requests files that the pods of another lack.
+ */
+function completeRelease({ spec }: Deployment, passed: readonly Pod[]): Pod[] | undefined {
+  const oldestFirst = passed.toSorted((a, b) => Date.parse(createdAt(a)) - Date.parse(createdAt(b)));
+  return [...Map.groupBy(oldestFirst, releaseOf).values()].findLast(({ length }) => length >= (spec.replicas ?? 1));
 }
 
 /** Omits the pods that do not listen yet, unless no other pod would remain. */

@@ -11,7 +11,13 @@ import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.
 import { inParallel } from "../../shared/parallel.ts";
 import { type ServiceEndpoints, endpointGroups, sourcesOf } from "../pod-endpoints.ts";
 import { hasSelector, watchServices } from "../service-pods.ts";
-import { type EndpointSliceObserved, decideEndpointSlices, serviceOwner } from "./decide.ts";
+import {
+  type EndpointSliceAction,
+  type EndpointSliceObserved,
+  decideEndpointSlices,
+  inWriteOrder,
+  serviceOwner,
+} from "./decide.ts";
 import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
 
 /**
@@ -67,7 +73,7 @@ export class EndpointSliceController implements ReconcilerSpec {
     }
     const slices = this.context.caches.endpointSlices.byIndex(BY_SERVICE, key);
     const actions = decideEndpointSlices({ ...desired, slices });
-    const [failure] = await inParallel(actions, async ({ type, slice }) => {
+    const write = async ({ type, slice }: EndpointSliceAction): Promise<void> => {
       const api = this.context.client.resource<EndpointSlice>(ENDPOINTSLICES, namespace);
       if (type === "delete") {
         const { uid } = slice.metadata;
@@ -79,8 +85,11 @@ export class EndpointSliceController implements ReconcilerSpec {
       }
       const written = await (type === "create" ? api.create(slice) : api.update(slice));
       this.expectations.wrote(key, this.context.caches.endpointSlices, written);
-    });
-    if (failure !== undefined) throw failure;
+    };
+    for (const batch of inWriteOrder(actions)) {
+      const [failure] = await inParallel(batch, write);
+      if (failure !== undefined) throw failure;
+    }
     if (actions.length > 0) this.writtenAt.set(key, this.context.clock.monotonic());
     if (desired.changesInMs !== undefined) return { requeueAfterMs: desired.changesInMs };
   }

@@ -95,6 +95,17 @@ export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObs
   ];
 }
 
+/**
+ * Splits the writes into two batches, the slices with a ready endpoint first. Pods with different ports are in different
+ * slices, and the Service must not be empty while its traffic changes between them.
+ */
+export function inWriteOrder(actions: readonly EndpointSliceAction[]): EndpointSliceAction[][] {
+  const { first = [], last = [] } = Object.groupBy(actions, ({ slice, type }) =>
+    type !== "delete" && slice.endpoints?.some(({ conditions }) => conditions?.ready) ? "first" : "last",
+  );
+  return [first, last];
+}
+
 /** Keeps existing endpoints in place, fills free capacity with new endpoints, and puts the rest into new slices. */
 function distribute(
   group: EndpointGroup,

@@ -1,4 +1,11 @@
-import { AUTO_ROLLBACK, type Deployment, type Pod, type ReplicaSet, WARM_UP_SECONDS } from "@trireme/api";
+import {
+  AUTO_ROLLBACK,
+  type Deployment,
+  MANIFEST_SERVICE,
+  type Pod,
+  type ReplicaSet,
+  WARM_UP_SECONDS,
+} from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { type DeploymentDecision, decideDeployment } from "./decide.ts";
 import { rollingLimits } from "./limits.ts";
@@ -324,12 +331,11 @@ it("continues revision numbers beyond 2^53", () => {
 });
 
 it.each([
-  ["rolls back only once if the previous template fails as well", "kubectl", [deployment().spec.template]],
-  ["leaves the rollback of a project to its controller", "tri-compose", []],
-])("%s", (_, manager, expected) => {
+  ["rolls back only once if the previous template fails as well", {}, [deployment().spec.template]],
+  ["leaves the rollback of a project to its controller", { [MANIFEST_SERVICE]: "web" }, []],
+])("%s", (_, annotations, expected) => {
   let current = deployment({}, "web:2");
-  current.metadata.annotations = { [AUTO_ROLLBACK]: "true" };
-  current.metadata.managedFields = [{ manager }];
+  current.metadata.annotations = { ...annotations, [AUTO_ROLLBACK]: "true" };
   let sets = [deployment(), current].map((one) => stored(first(one), { replicas: 2, available: 0 }));
   const restored: unknown[] = [];
   for (let hour = 0; hour < 12; hour++) {
@@ -373,5 +379,47 @@ describe("a rolling update on a full node", () => {
   it("keeps the serving pods of a compose service that is scaled down meanwhile", () => {
     expect(oldSize({ [WARM_UP_SECONDS]: "6" }, 3, 4)).toBe(3);
     expect(oldSize({}, 3, 4)).toBe(2);
+  });
+});
+
+describe("a compose service whose new pods all start at once", () => {
+  const conditions = [{ type: "PodScheduled", status: "False", reason: "Unschedulable" }] as const;
+  const waiting: Pod = { metadata: { name: "p" }, spec: { containers: [] }, status: { conditions: [...conditions] } };
+
+  function version(number: number, maxSurge: number | string): Deployment {
+    const one = deployment(
+      { replicas: 4, strategy: { rollingUpdate: { maxSurge, maxUnavailable: 0 } } },
+      `web:${number}`,
+    );
+    one.spec.template.metadata!.annotations = { [WARM_UP_SECONDS]: "6" };
+    return one;
+  }
+
+  /** Each set is given as REPLICAS/AVAILABLE, the oldest first. Returns their next sizes. */
+  function next(given: string, { maxSurge = "100%", pods = [] as Pod[], isRejected = false } = {}): string {
+    const sets = given.split(" ").map((text, i) => {
+      const [replicas = 0, available = 0] = text.split("/").map(Number);
+      return stored(first(version(i, maxSurge)), { replicas, available, at: `2026-11-22T09:0${i}:00Z` });
+    });
+    if (isRejected) sets.at(-1)!.status!.conditions = [{ type: "ReplicaFailure", status: "True" }];
+    const podsOf = (set: ReplicaSet): Pod[] => (set === sets.at(-1) ? pods : []);
+    const changed = sizes(
+      decideDeployment({ deployment: version(sets.length - 1, maxSurge), replicaSets: sets, podsOf }, NOW),
+    );
+    return sets.map(({ metadata, spec }) => changed[metadata.name] ?? spec.replicas).join(" ");
+  }
+
+  it("keeps all old pods until all new ones are available", () => {
+    expect([next("4/4 4/3"), next("4/4 4/4")]).toEqual(["4 4", "0 4"]);
+  });
+
+  it("takes the room for a further version from the one that has no visitors", () => {
+    expect(next("4/4 4/2 0/0")).toBe("4 0 0");
+  });
+
+  it("replaces its pods in steps without room, without quota, or with a lower parallelism", () => {
+    expect(next("4/4 4/2", { pods: [waiting] })).toBe("2 4");
+    expect(next("4/4 4/2", { isRejected: true })).toBe("2 4");
+    expect(next("4/4 2/2", { maxSurge: "50%" })).toBe("2 2");
   });
 });

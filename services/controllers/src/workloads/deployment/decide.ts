@@ -24,7 +24,13 @@ import {
 } from "./annotations.ts";
 import { isRollingUpdate, replicasOf } from "./limits.ts";
 import { becameStable, rollbackTarget } from "./rollback.ts";
-import { newSetReplicas, scaleProportionally, scaleDownOldSets, withoutUnschedulable } from "./rolling.ts";
+import {
+  awaitsAllPods,
+  newSetReplicas,
+  scaleProportionally,
+  scaleDownOldSets,
+  withoutUnschedulable,
+} from "./rolling.ts";
 import { deploymentStatus, isComplete, isProgressStale } from "./status.ts";
 import { templateHash } from "./template.ts";
 
@@ -119,7 +125,7 @@ function rollingUpdate(observed: DeploymentObserved, newSet: ReplicaSet | undefi
   const grown = withReplicas(revised, newSetReplicas(deployment, revised, old), deployment);
   return {
     newSet: grown,
-    old: scaleDownOldSets(deployment, grown, placed),
+    old: scaleDownOldSets(deployment, grown, placed, awaitsAllPods(deployment, grown, newSet ? podsOf(newSet) : [])),
     rolling: true,
     ...progressCondition(deployment, newSet, grown),
   };

@@ -6,7 +6,7 @@ import {
   POD_TEMPLATE_HASH,
   type ReplicaSet,
 } from "@trireme/api";
-import { STABLE_REPLICA_SET, isReleased } from "@trireme/contracts";
+import { CONVERTED, MANIFEST_SERVICE, STABLE_REPLICA_SET, isComposeService } from "@trireme/contracts";
 import { byRevision } from "./annotations.ts";
 import { availableOf, replicasOf } from "./limits.ts";
 import { hasTimedOut, isComplete, isProgressStale } from "./status.ts";
@@ -23,7 +23,8 @@ export function rollbackTarget(
   const { annotations = {} } = deployment.metadata;
   if (annotations[AUTO_ROLLBACK] !== "true" || deployment.spec.paused === true) return undefined;
   // The project controller would take the old pods for those of its release, and record it as good.
-  if (isReleased(deployment)) return undefined;
+  if (MANIFEST_SERVICE in annotations || (isComposeService(deployment) && !(CONVERTED in annotations)))
+    return undefined;
   // Wait until the failure is stored, so that clients that wait for the rollout report it.
   if (!hasTimedOut(deployment.status) || !hasTimedOut(status) || isProgressStale(status, newSet)) return undefined;
   const stable = annotations[STABLE_REPLICA_SET];

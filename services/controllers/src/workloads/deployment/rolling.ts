@@ -1,4 +1,4 @@
-import { type Deployment, type Pod, type ReplicaSet, isPodUnschedulable } from "@trireme/api";
+import { type Deployment, type Pod, type ReplicaSet, isConditionTrue, isPodUnschedulable } from "@trireme/api";
 import { isComposeService } from "@trireme/contracts";
 import { byAge, isActive } from "../../shared/ownership.ts";
 import { maxReplicasOf, withReplicas } from "./annotations.ts";
@@ -27,10 +27,26 @@ export function withoutUnschedulable(deployment: Deployment, set: ReplicaSet, po
 }
 
 /**
- * Scales down the old ReplicaSets as far as maxUnavailable allows. Removes unavailable replicas first, then available
- * replicas that new pods have replaced.
+ * Whether the old pods of a compose service stay until all new ones are available, so that one version serves at a time.
+ * `pods` are those of `newSet`. If one of them lacks room or quota, only the end of an old pod lets it start.
  */
-export function scaleDownOldSets(deployment: Deployment, newSet: ReplicaSet, old: readonly ReplicaSet[]): ReplicaSet[] {
+export function awaitsAllPods(deployment: Deployment, newSet: ReplicaSet, pods: readonly Pod[]): boolean {
+  const desired = replicasOf(deployment);
+  if (!isComposeService(deployment) || rollingLimits(deployment).maxSurge < desired) return false;
+  const lacksRoom = pods.filter(isActive).some(isPodUnschedulable) || isConditionTrue(newSet.status, "ReplicaFailure");
+  return availableOf(newSet) < desired && !lacksRoom;
+}
+
+/**
+ * Scales down the old ReplicaSets as far as maxUnavailable allows. Removes unavailable replicas first, then available
+ * replicas that new pods have replaced. If `keepsOneSet`, new pods replace none, and the largest old set shrinks last.
+ */
+export function scaleDownOldSets(
+  deployment: Deployment,
+  newSet: ReplicaSet,
+  old: readonly ReplicaSet[],
+  keepsOneSet: boolean,
+): ReplicaSet[] {
   const minAvailable = replicasOf(deployment) - rollingLimits(deployment).maxUnavailable;
   const newUnavailable = replicasOf(newSet) - availableOf(newSet);
   // Unavailable pods of the new set do not count: the other pods must provide the minimum availability.
@@ -46,8 +62,8 @@ export function scaleDownOldSets(deployment: Deployment, newSet: ReplicaSet, old
       budget -= cut;
     }
   }
-  let removable = Math.min(budget, availableTotal([...old, newSet]) - minAvailable);
-  for (const set of oldestFirst) {
+  let removable = Math.min(budget, availableTotal(keepsOneSet ? old : [...old, newSet]) - minAvailable);
+  for (const set of keepsOneSet ? oldestFirst.toSorted((a, b) => availableOf(a) - availableOf(b)) : oldestFirst) {
     const cut = Math.min(removable, sizes.get(set)!);
     if (cut > 0) {
       sizes.set(set, sizes.get(set)! - cut);
