@@ -23,6 +23,7 @@ export const SIDE_BY_SIDE = [
   "compose/like-docker",
   "compose/loop",
   "compose/proxies",
+  "compose/routes",
   "compose/transfer",
   "compose/unchanged",
   "compose/undo",

@@ -41,6 +41,7 @@ test/e2e/compose/move.test.ts: 90
 test/e2e/compose/ports.test.ts: 78
 test/e2e/compose/proxies.test.ts: 52
 test/e2e/compose/releases.test.ts: 116
+test/e2e/compose/routes.test.ts: 120
 test/e2e/compose/transfer.test.ts: 296
 test/e2e/compose/unchanged.test.ts: 94
 test/e2e/compose/undo.test.ts: 79

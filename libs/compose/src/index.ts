@@ -17,6 +17,7 @@ export * from "./deployed/folders.ts";
 export * from "./deployed/images.ts";
 export * from "./deployed/members.ts";
 export * from "./deployed/restrictions.ts";
+export * from "./deployed/routes.ts";
 export * from "./deployed/revisions.ts";
 export { isMovedMount } from "./deployed/moved-mounts.ts";
 export * from "./deployed/one-off.ts";

@@ -75,7 +75,7 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
 }
 
 /** Whether the object claims a port of the nodes or a host name. */
-function isEntrance(object: KubeObject): boolean {
+export function isEntrance(object: KubeObject): boolean {
   if (object.kind !== "Service") return object.kind === "Ingress";
   const { type = "ClusterIP", externalIPs = [] } = (object as Service).spec;
   return type === "NodePort" || type === "LoadBalancer" || externalIPs.length > 0;

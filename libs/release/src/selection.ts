@@ -3,11 +3,17 @@
  * the others, and the result is then narrowed. Pure.
  */
 import { type KubeObject, podSpecOf } from "@trireme/api";
-import { type Conversion, type ProjectVersion, isFromManifest, ownerOf, serviceName, usedBy } from "@trireme/compose";
+import {
+  type Conversion,
+  type ProjectVersion,
+  idOf,
+  isFromManifest,
+  ownerOf,
+  serviceName,
+  usedBy,
+} from "@trireme/compose";
 
-export { ownerOf };
-
-export const idOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`;
+export { idOf, ownerOf };
 
 /** Returns the services that are neither in `keys` nor in the same pod as a service in `keys`. */
 export function skippedServices({ objects }: Conversion, keys: readonly string[] | undefined): string[] {

@@ -16,7 +16,7 @@ import {
   podTemplateOf,
   scheduleOf,
 } from "@trireme/api";
-import { describeNetworkChange, editsOf, isVersion } from "@trireme/compose";
+import { type Interruption, describeNetworkChange, editsOf, interruptions, isVersion } from "@trireme/compose";
 import {
   BACKUP_EXCLUDED,
   CONFIG_CHECKSUM,
@@ -35,7 +35,7 @@ import {
 } from "@trireme/contracts";
 import { startsFirst, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
-import { watchManagersOf } from "./overrides.ts";
+import { resumePatch, watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
 
 /** The planned change of one object. */
@@ -58,6 +58,7 @@ export interface Difference {
 }
 
 const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
+const WITHOUT_DOWNTIME = "restarts, without downtime";
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
@@ -80,12 +81,16 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
   const serviceOf = ({ object }: ObjectChange): string => object.metadata.labels?.[NAME_LABEL] ?? "";
   const mounted = [before, after].flatMap((objects) => objects.flatMap(podsOf).flatMap(sourcesOf));
   const groups = Map.groupBy(changes, serviceOf);
+  const interrupted = interruptions(before, after);
   const services = [...groups].flatMap(([name, own]) => {
     const old = stateOf(name, before);
     const next = stateOf(name, after);
     if (name === "" || (old ?? next) === undefined) return [];
     groups.delete(name);
-    return compareService(old, next, own).map((one) => ({ subject: name, ...one }));
+    return withInterruptions(name, compareService(old, next, own), interrupted).map((one) => ({
+      subject: name,
+      ...one,
+    }));
   });
   const others = [...groups.values()].flat().flatMap((change) => {
     const { object, result } = change;
@@ -96,6 +101,15 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
     return [{ subject: nameInFile(object), text: RESULTS[result] + detail }];
   });
   return [...services, ...others];
+}
+
+/** Names the addresses that a service gets with downtime, and withdraws the promise of both services that are involved. */
+function withInterruptions(name: string, lines: readonly Line[], all: readonly Interruption[]): Line[] {
+  const isInvolved = all.some(({ from, to }) => from === name || to === name);
+  return [
+    ...lines.map((line) => (isInvolved && line.text === WITHOUT_DOWNTIME ? { ...line, text: "restarts" } : line)),
+    ...all.flatMap(({ text, to }) => (to === name ? { text } : [])),
+  ];
 }
 
 /** Whether a claim changes only in its records of mounts and folders, which the lines of its services describe. */
@@ -175,8 +189,9 @@ function compareService(old: State | undefined, next: State | undefined, changes
     const ports = next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : "";
     return [{ text: `new, image ${image}${ports}${next.standbys > 0 ? `, ${next.standbys} standbys` : ""}` }];
   }
-  const isAutoscaledToZero = (old.workload as Deployment).spec.replicas === 0 && typeof next.replicas === "string";
-  const wasStopped = isStopped(old.workload) || isAutoscaledToZero;
+  const applied = changes.find(({ object }) => object.kind === next.workload.kind)?.object ?? next.workload;
+  const isResumed = old.workload.spec.replicas === 0 && resumePatch(old.workload, applied) !== undefined;
+  const wasStopped = isStopped(old.workload) || isResumed;
   const arrow = (key: string, a: unknown, b: unknown): string[] =>
     String(a) === String(b) ? [] : [`${key} ${String(a) || "none"} -> ${String(b) || "none"}`];
   const list = (key: "ports" | "hosts" | "volumes"): string[] =>
@@ -249,10 +264,10 @@ function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): 
   if (workload.kind === "Job") return "runs again";
   const results = changes.flatMap(({ object, result }) => (WORKLOADS.has(object.kind ?? "") ? result : []));
   if (results.includes("replaced")) return "restarts, with downtime";
-  if (startsFirst(workload)) return "restarts, without downtime";
+  if (startsFirst(workload)) return WITHOUT_DOWNTIME;
   const isRolling = !results.includes("created") && strategy?.type !== "Recreate";
   if (isRolling && workload.kind === "DaemonSet") return "restarts, one node after the other";
-  if (isRolling && replicas > 1) return "restarts, without downtime";
+  if (isRolling && replicas > 1) return WITHOUT_DOWNTIME;
   const mustStop =
     writtenBy(pod).length === 0 || usesNode(pod) || pod.containers.some(({ image }) => isDatabaseImage(image));
   const advice =

@@ -44,6 +44,8 @@ export function orphansOf<T extends Member>(
   return members.filter((one) => isConverted(one) && !isWanted(one) && !kept.includes(one.object) && !isVersion(one));
 }
 
+export const idOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata.name}`;
+
 export const ownerOf = ({ metadata }: KubeObject): string | undefined =>
   metadata.annotations?.[MANIFEST_SERVICE] ?? metadata.labels?.[NAME_LABEL];
 

@@ -4,8 +4,9 @@
  * ```text
  * each kind    Plan ─┬─> Clear ─> Apply ─> Verify ─> Prune ─> Succeeded, or RolledBack
  *                    │     ^                 │
- *                    │     └──── Replan <────┘  once the tasks have completed
- *                    │             ^
+ *                    │     └──── Replan <────┤  once the tasks have completed
+ *                    │            ^  ^       │
+ *                    │            │  └─── Switch  once the pods have passed for which routes wait
  *                    └─> Backup or Restore
  *
  * the kinds    Update or Rollback ──fails──> AutomaticRollback ──fails, and has broken more──> Reinstatement
@@ -28,6 +29,8 @@ export type ReleaseStep =
   | "Apply"
   /** Evaluates the applied workloads until there is a verdict. */
   | "Verify"
+  /** Applies the routes that have waited for their pods, and waits for the proxies. It happens at most once. */
+  | "Switch"
   /** Deletes the objects that have left the version, which is good by now. */
   | "Prune"
   /** Checks that the return from a failed release is safe. */
@@ -37,8 +40,12 @@ export type ReleaseStep =
 
 type MemberOfUnion = "hasSuperseded" | "removesOrphans" | "isRollback" | "returnsTo" | "stays";
 
-interface Progress extends Readonly<Omit<ProjectRelease, "kind" | "step" | "data" | MemberOfUnion>> {
+interface Progress extends Readonly<Omit<ProjectRelease, "kind" | "step" | "data" | "held" | MemberOfUnion>> {
   readonly step: ReleaseStep;
+  /** The workloads that are not applied until the tasks that run now have completed. */
+  readonly held?: string[];
+  /** The objects that get their final form only in or after the step `Switch`, by kind and name. */
+  readonly deferred?: string[];
   /** In the step `Restore`: the uids of the workloads that must be gone before the data is switched. */
   readonly stopping?: string[] | undefined;
 }
@@ -87,7 +94,7 @@ export const FIRST_STATES: readonly ReleaseState[] = [
 const REQUESTED = ["Update", "Rollback"] as const;
 const PROVING = [...REQUESTED, "AutomaticRollback"] as const;
 const ALL = [...PROVING, "Reinstatement"] as const;
-const APPLYING = ["Plan", "Replan", "Clear", "Apply", "Verify"] as const;
+const APPLYING = ["Plan", "Replan", "Clear", "Apply", "Verify", "Switch"] as const;
 const ON_DATA = ["Backup", "Restore"] as const;
 
 /** The target is a step of the same kind, or a whole state. */
@@ -104,6 +111,9 @@ const TRANSITIONS: readonly Row[] = [
   [ALL, ["Apply"], "Verify"],
   // The tasks have completed for which workloads were held back.
   [ALL, ["Verify"], "Replan"],
+  // The pods have passed for which routes were held back. The next plan drops the old ports.
+  [ALL, ["Verify"], "Switch"],
+  [ALL, ["Switch"], "Replan"],
   // The version is good.
   [PROVING, ["Verify"], "Prune"],
   [REQUESTED, ["Prune"], "Succeeded"],
@@ -143,7 +153,7 @@ export function nextStates({ kind, step }: Pick<Release, "kind" | "step">): Rele
 /** Returns the `status.phase` of a release that has not ended. */
 export function phaseOf({ kind, step }: Release): "Applying" | "Verifying" | "Pruning" | "RollingBack" {
   if (kind === "AutomaticRollback") return "RollingBack";
-  if (step === "Verify" || step === "Return") return "Verifying";
+  if (step === "Verify" || step === "Switch" || step === "Return") return "Verifying";
   return step === "Prune" ? "Pruning" : "Applying";
 }
 

@@ -11,7 +11,13 @@ export function releaseIn({ status }: { readonly status?: ProjectStatus | undefi
   if (stored === undefined) return undefined;
   const { kind: _kind, isRollback: _isRollback, ...fields } = stored;
   const { data, hasSuperseded = false, removesOrphans = false, returnsTo, stays, ...shared } = fields;
-  const progress = { ...shared, step: stepOf(stored), ...(data?.stopping && { stopping: data.stopping }) };
+  const deferred = stored.held?.filter(isDeferred) ?? [];
+  const progress = {
+    ...shared,
+    step: stepOf(stored),
+    ...(deferred.length > 0 && { deferred, held: stored.held!.filter((one) => !isDeferred(one)) }),
+    ...(data?.stopping && { stopping: data.stopping }),
+  };
   const kind = (stored.kind as ReleaseKind | undefined) ?? inferredKind(stored);
   if (kind === "AutomaticRollback") return { ...progress, kind, returnsTo: returnsTo! };
   if (kind === "Reinstatement") return { ...progress, kind, finalMessage: stays! };
@@ -25,15 +31,20 @@ function inferredKind({ isRollback, returnsTo, stays }: ProjectRelease): Release
   return isRollback ? "Rollback" : "Update";
 }
 
-function stepOf({ data, obsolete, step }: ProjectRelease): ReleaseStep {
+/** The deferred objects are stored in `held`, so that 0.5.0 plans again and applies them before it gives a verdict. */
+const isDeferred = (entry: string): boolean => entry.includes("/");
+
+function stepOf({ data, hasSwitched, held, obsolete, step }: ProjectRelease): ReleaseStep {
+  if (step === "Verify" && hasSwitched && held?.some(isDeferred)) return "Switch";
   if (step !== "Plan") return step as ReleaseStep;
   if (data?.type === "Backup" || data?.type === "Restore") return data.type;
   return data === undefined && obsolete === undefined ? "Plan" : "Replan";
 }
 
 /** Returns the stored form of a release. {@link releaseIn} is its inverse. */
-export function storedRelease({ step, stopping, ...release }: Release): ProjectRelease {
-  const progress = storedStep(step, stopping);
+export function storedRelease({ deferred = [], step, stopping, ...release }: Release): ProjectRelease {
+  const held = [...(release.held ?? []), ...deferred];
+  const progress = { ...storedStep(step, stopping), ...(held.length > 0 && { held }) };
   if (release.kind === "Rollback") return { ...release, ...progress, isRollback: true };
   if (release.kind !== "Reinstatement") return { ...release, ...progress };
   const { finalMessage, ...shared } = release;
@@ -41,6 +52,7 @@ export function storedRelease({ step, stopping, ...release }: Release): ProjectR
 }
 
 function storedStep(step: ReleaseStep, stopping: string[] | undefined): Pick<ProjectRelease, "step" | "data"> {
+  if (step === "Switch") return { step: "Verify" };
   if (step === "Replan") return { step: "Plan", data: { type: "Done" } };
   if (step !== "Backup" && step !== "Restore") return { step };
   return { step: "Plan", data: { type: step, ...(stopping && { stopping }) } };

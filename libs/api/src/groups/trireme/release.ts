@@ -88,7 +88,7 @@ export const ProjectRelease = trireme("ProjectRelease", {
   obsolete: list(9, "string"),
   /** The completed tasks that are not applied. */
   omitted: list(10, "string"),
-  /** The workloads that are not applied until the tasks that run now have completed. */
+  /** The names of the workloads that wait for tasks, and the `KIND/NAME` of the objects that wait for the switch. */
   held: list(11, "string"),
   /** The applied form of each workload, by kind and name. Only a workload that still has it is evaluated. */
   stamps: map(12, "string"),
@@ -103,5 +103,8 @@ export const ProjectRelease = trireme("ProjectRelease", {
   isRollback: bool(17),
   returnsTo: int64(18).safe(),
   stays: str(19),
+
+  /** Set once the pods have passed for which routes have waited. */
+  hasSwitched: bool(20),
 });
 export interface ProjectRelease extends Infer<typeof ProjectRelease> {}

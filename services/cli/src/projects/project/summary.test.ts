@@ -169,3 +169,30 @@ volumes: { data: {} }`;
   const lines = linesOf(objectsOf(file(from)), objectsOf(file(to, from === to ? "-N 9" : "postgres")));
   expect(lines).toEqual([`db: ${change}`, expect.stringContaining(effect)]);
 });
+
+const at = (port: number, keys = {}) => ({ image: "app", "x-trireme": { host: "a.test", port, ...keys } });
+const exposing = (port: number) => ({ image: "app", expose: [port] });
+const PUBLISHING = { image: "app", ports: ["8080:80"] };
+
+it.each([
+  ["web: restarts, without downtime", at(8080), { web: at(3000) }],
+  ["web: restarts, without downtime", at(8080), { web: exposing(8080), front: at(80) }],
+  [
+    "front: a.test/ moves with downtime, because web no longer has port 8080",
+    at(8080),
+    { web: exposing(3000), front: { ...at(80), depends_on: ["web"] } },
+  ],
+  [
+    "web: a.test/ moves with downtime, because routes change at once if a password or an allow list is added",
+    at(8080),
+    { web: at(3000, { password: "LOGIN" }) },
+  ],
+  [
+    "front: port 8080 moves with downtime, because web must release it first",
+    PUBLISHING,
+    { web: exposing(80), front: PUBLISHING },
+  ],
+])("says of a changed route: %s", (sentence, web, next) => {
+  const [old, changed] = [{ web }, next].map((services) => objectsOf(JSON.stringify({ services })));
+  expect(linesOf(old!, changed!).filter((line) => line.includes("downtime"))).toEqual([sentence]);
+});

@@ -9,7 +9,7 @@ import {
   isConditionTrue,
   restartPatch,
 } from "@trireme/api";
-import { restrictionProblems, shieldingMembers } from "@trireme/compose";
+import { interimForms, restrictionProblems, shieldingMembers } from "@trireme/compose";
 import { isPodCompleted, nameInFile } from "@trireme/contracts";
 import {
   type Release,
@@ -20,6 +20,7 @@ import {
   hasEnded,
   idOf,
   isAwaited,
+  isEntrance,
   isRequested,
   isReturn,
   isRolledOut,
@@ -61,8 +62,8 @@ export interface Attempt {
 }
 
 /** How long a request is repeated while the API or one of its webhooks is unavailable. */
-const UNAVAILABLE_MS = 60_000;
-const RETRY_MS = 200;
+export const UNAVAILABLE_MS = 60_000;
+export const RETRY_MS = 200;
 /** How often a release that has timed out checks for the end of its deletions. */
 const OVERDUE_RECHECK_MS = 10_000;
 const TERMINATING_FIX = "if the node of its pod is down, start or recover that node";
@@ -81,22 +82,32 @@ export function restartsOf({ project, release }: Pick<InRelease, "project" | "re
 const isAmong = (names: readonly string[] | undefined, object: KubeObject): boolean =>
   isRolledOut(object) && (names?.includes(object.metadata.name) ?? false);
 
-/** Returns the objects that are applied now. */
-export const dueObjects = (state: InRelease): KubeObject[] =>
-  appliedObjects(state).filter((one) => !isAmong(state.release.held, one) && !isAmong(state.release.omitted, one));
+type Present = Pick<Running, "members" | "pods">;
+
+const formsIn = (state: InRelease, { members, pods }: Present) =>
+  interimForms({ before: members, after: membersAfter(state, members), pods });
+
+/** Returns the objects that are applied now. `present` is needed if the release has deferred objects. */
+export function dueObjects(state: InRelease, present?: Present): KubeObject[] {
+  const { deferred = [], held, omitted } = state.release;
+  const forms = present && formsIn(state, present);
+  return appliedObjects(state)
+    .filter((one) => !isAmong(held, one) && !isAmong(omitted, one))
+    .flatMap((one) => (deferred.includes(idOf(one)) && forms?.has(idOf(one)) ? (forms.get(idOf(one)) ?? []) : one));
+}
 
 /** Whether this release has applied a workload before it came back to `Plan`. */
 const wasApplied = ({ release }: InRelease, workload: KubeObject): boolean =>
   release.stamps?.[idOf(workload)] !== undefined;
 
-interface Attempted extends InRelease {
+export interface Attempted extends InRelease {
   readonly attempts: readonly Attempt[];
 }
 
-const isRetried = ({ attempts, stepMs }: Attempted): boolean =>
+export const isRetried = ({ attempts, stepMs }: Attempted): boolean =>
   stepMs < UNAVAILABLE_MS && attempts.some(({ result }) => result === "unavailable");
 
-function rejections({ attempts }: Attempted): ProjectProblem[] {
+export function rejections({ attempts }: Attempted): ProjectProblem[] {
   return attempts.flatMap(({ object: { kind = "", metadata }, message }) =>
     message === undefined ? [] : { id: "invalid-request", message, kind, name: metadata.name },
   );
@@ -208,7 +219,7 @@ export function decidePlan(planned: Planned): Decision {
   return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
 
-/** Returns the next step of an accepted plan: which members go first, which workloads wait, and which are gated. */
+/** Returns the next step of an accepted plan: which members go first, which objects wait, and which pods are gated. */
 function planWorkloads(planned: Planned): Release & { readonly gatedServices: string[] } {
   const { attempts, members, release, version } = planned;
   const objects = appliedObjects(planned);
@@ -222,13 +233,22 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
     return result === "replaced" || isRepeated || isStale || before.metadata.deletionTimestamp ? before : [];
   });
   const held = heldWorkloads(planned, members, replaced);
+  const forms = release.hasSwitched ? undefined : formsIn(planned, planned);
+  const deferred = [...(forms?.keys() ?? [])];
+  const waits = (one: KubeObject): boolean =>
+    isAmong(held, one) || (deferred.includes(idOf(one)) && forms?.get(idOf(one)) === undefined);
+  // An old route serves until the switch, unless a pod needs its port of the node.
   const inTheWay = removedMembers(planned, members).filter((one) =>
-    arriving.some((other) => !isAmong(held, other) && conflicts(one, other, arriving)),
+    arriving.some(
+      (other) =>
+        !waits(other) && !(deferred.includes(idOf(one)) && isEntrance(other)) && conflicts(one, other, arriving),
+    ),
   );
   // A restricted path would be open until its new route is applied, so the old route stays until the verdict.
   const shielding = shieldingMembers(members, inTheWay);
   const cleared = inTheWay.filter((one) => !shielding.includes(one));
-  const obsolete = [...replaced, ...cleared].flatMap((one) => (isAmong(held, one) ? [] : one.metadata.uid!));
+  const gone = [...replaced.filter((one) => !waits(one)), ...cleared.filter((one) => !isAmong(held, one))];
+  const obsolete = gone.map(({ metadata }) => metadata.uid!);
   const changed = [
     ...new Set([...release.changed, ...arriving.filter(isRolledOut).map(({ metadata }) => metadata.name)]),
   ];
@@ -242,7 +262,7 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
     .filter((one) => isRolledOut(one) && isGated(one))
     .flatMap((one) => ownerOf(one) ?? []);
   const step = obsolete.length > 0 ? "Clear" : "Apply";
-  return { ...release, step, changed, obsolete, held, gatedServices };
+  return { ...release, step, changed, obsolete, held, deferred, gatedServices };
 }
 
 const obsoleteAmong = (members: readonly KubeObject[], release: Release): KubeObject[] =>

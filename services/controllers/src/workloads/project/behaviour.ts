@@ -11,6 +11,7 @@ import { decidePrune } from "./prune.ts";
 import { type Recovering, decideRecovery } from "./recovery.ts";
 import type { Decision } from "./release.ts";
 import { decideRemove } from "./remove.ts";
+import { decideSwitch } from "./switch.ts";
 import { type Tracked, decideVerify } from "./verify.ts";
 
 type Ended = Parameters<typeof decideGates>[0] & {
@@ -30,6 +31,7 @@ const DECIDE = {
   Clear: decideClear,
   Apply: decideApply,
   Verify: decideVerify,
+  Switch: decideSwitch,
   Return: decideReturn,
   Prune: decidePrune,
   Done: (ended: Ended): Decision => ({

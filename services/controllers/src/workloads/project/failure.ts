@@ -154,8 +154,8 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
   // A restart has the version of the last good revision, so a requested rollback would change nothing.
   const target = fallback(failing);
   const good = target?.digest === release.source.digest ? undefined : target;
-  const { held = [] } = release;
-  const waiting = held.length > 0 ? `; the next apply updates ${held.join(", ")}` : "";
+  const rest = [...(release.held ?? []), ...(release.deferred?.length ? ["the hosts and ports"] : [])];
+  const waiting = rest.length > 0 ? `; the next apply updates ${rest.join(", ")}` : "";
   const advice = good ? `; \`tri rollback ${name} --to-revision ${good.revision}\` restores the last good version` : "";
   const offered = good && { rollbackRevision: good.revision };
   return finish(failing, "Failed", state + waiting + advice, { ...change, ...offered });

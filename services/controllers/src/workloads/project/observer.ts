@@ -65,6 +65,7 @@ import { MemberCache } from "./member-cache.ts";
 import type { Members } from "./members.ts";
 import { PROOF_MS, type Recovering, mayRecover } from "./recovery.ts";
 import { type InRelease, type Moment, awaitsDeletions, currentStep } from "./release.ts";
+import { dueRoutes } from "./switch.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
 const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, HORIZONTALPODAUTOSCALERS];
@@ -265,13 +266,15 @@ export class Observer {
         };
       case "Clear":
         return { type: "Clear", ...state, members: await members.list(), pods: await members.pods() };
-      case "Apply":
-        return {
-          type: "Apply",
-          ...state,
-          attempts: [...(await members.apply(dueObjects(state))), ...(await members.restart(restartsOf(state)))],
-          pods: await members.pods(),
-        };
+      case "Apply": {
+        const objects = dueObjects(state, release.deferred && (await members.live()));
+        const attempts = [...(await members.apply(objects)), ...(await members.restart(restartsOf(state)))];
+        return { type: "Apply", ...state, attempts, pods: await members.pods() };
+      }
+      case "Switch": {
+        const present = await members.list([INGRESSES, SERVICES]);
+        return { type: "Switch", ...state, members: present, attempts: await members.apply(dueRoutes(state, present)) };
+      }
       case "Verify":
         return this.verify(state, tracked);
       default:

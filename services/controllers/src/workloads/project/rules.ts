@@ -51,7 +51,10 @@ function assertEntry({ spec }: Project, before: Release, after: Release, { revis
   assert(revisions.at(-1)?.digest === after.source.digest, "a release belongs to the latest revision");
   if (after.step === "Restore") assert(spec.restore !== undefined, "older data returns only on request");
   if (after.step === "Apply") assert(!after.obsolete?.length, "the members that are in the way are gone first");
-  if (after.step === "Prune") assert(!after.held?.length, "a version is good only once all of it is applied");
+  if (after.step === "Switch")
+    assert(!before.hasSwitched && !after.held?.length, "routes switch once, after the tasks");
+  if (after.step === "Prune")
+    assert(!after.held?.length && !after.deferred?.length, "a version is good only once all of it is applied");
   if (before.kind === "Update" && after.step === "Return")
     assert(spec.onFailure !== "Keep", "a failed update stays if the spec says so");
   if (before.kind === "Update" && after.kind === "AutomaticRollback") {

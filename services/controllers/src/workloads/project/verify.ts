@@ -1,6 +1,7 @@
 /** The step that evaluates an applied version. Pure. */
 import { type Deployment, type KubeObject, RESTARTED_AT, isPodReady, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
+import { backendsOf } from "@trireme/compose";
 import { isStopped } from "@trireme/contracts";
 import { GRADE, type Probe, type Visit, isUp, mayNeedHost, probesOf } from "@trireme/health";
 import {
@@ -18,6 +19,7 @@ import {
   isProbing,
   isReturn,
   isRolledOut,
+  isSettled,
   evaluate,
   ownerOf,
   runsAgain,
@@ -212,7 +214,10 @@ function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly 
   const tasks = tracked.filter(({ workload }) => isAwaited(workload, version.objects));
   if (held.length > 0 && tasks.every(({ state }) => state.phase === "ready"))
     return { tracked, status: advance(probed, { ...release, step: "Replan" }) };
-  if (verdict.type === "failed") return { tracked, ...decideFailed(probed, tracked, verdict) };
+  const passed = passedForSwitch(probed, tracked);
+  if (passed && !isDraining(probed, passed))
+    return { tracked, status: advance(probed, { ...release, step: "Switch", hasSwitched: true }) };
+  if (verdict.type === "failed" && !passed) return { tracked, ...decideFailed(probed, tracked, verdict) };
   if (verdict.type === "ready" && !isDraining(probed, tracked)) return { tracked, ...decideReady(probed, tracked) };
   const failed = failedVisits(probed).map(({ pod }) => pod);
   // The sites of a service that has left the file are not checked.
@@ -227,6 +232,22 @@ function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly 
   };
 }
 
+/** Returns the changed services and the targets of the deferred routes, once all of them have passed. */
+function passedForSwitch(probed: Probed, tracked: readonly Tracked[]): Tracked[] | undefined {
+  const { changed, deferred, held } = probed.release;
+  if (!deferred?.length || held?.length || unprovenObjects(probed, tracked).length > 0) return undefined;
+  const { objects } = probed.version;
+  const backends = backendsOf(objects.filter((one) => deferred.includes(idOf(one))));
+  const sites = releaseSites(objects).filter(
+    ({ service }) => backends.includes(service) || deferred.includes(`Service/${service}`),
+  );
+  const awaited = tracked.filter(
+    ({ workload }) => changed.includes(workload.metadata.name) || servesAny(workload, sites),
+  );
+  const hasPassed = (one: Tracked): boolean => one.state.phase === "ready" && isSettled(one, probed.stepMs, GRACE.settle.ms);
+  return awaited.every(hasPassed) ? awaited : undefined;
+}
+
 /** Whether a good response may still have come from the old pod of a backend. */
 function isDraining(probed: Probed, tracked: readonly Tracked[]): boolean {
   const sites = sitesIn(probed);
@@ -237,10 +258,9 @@ function isDraining(probed: Probed, tracked: readonly Tracked[]): boolean {
   return sites.length > 0 && hasBackend && isRecent;
 }
 
-function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
-  const { project, release, version } = probed;
-  const services = tracked.map(serviceStatus);
-  if (release.kind === "Reinstatement") return { status: finish(probed, "Failed", release.finalMessage, { services }) };
+/** Returns the applied workloads that are paused, or were stopped, changed or deleted since. */
+function unprovenObjects(probed: Probed, tracked: readonly Tracked[]): KubeObject[] {
+  const { release, version } = probed;
   const waiting = leftWaiting(probed);
   const hasRun = (object: KubeObject): boolean => {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
@@ -249,7 +269,14 @@ function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
       found.state.type === "Paused" || (found.state.type === "Stopped" && (object as Deployment).spec.replicas !== 0);
     return !isHeld || !release.changed.includes(object.metadata.name);
   };
-  const unproven = version.objects.filter((one) => release.stamps?.[idOf(one)] !== undefined && !hasRun(one));
+  return version.objects.filter((one) => release.stamps?.[idOf(one)] !== undefined && !hasRun(one));
+}
+
+function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
+  const { project, release } = probed;
+  const services = tracked.map(serviceStatus);
+  if (release.kind === "Reinstatement") return { status: finish(probed, "Failed", release.finalMessage, { services }) };
+  const unproven = unprovenObjects(probed, tracked);
   if (unproven.length === 0) {
     const revisions = withOutcome(project.status?.revisions, "good", probed);
     return { status: advance(probed, { ...release, step: "Prune" }, { services, revisions }) };

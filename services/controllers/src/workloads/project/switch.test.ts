@@ -1,0 +1,94 @@
+/** Goal: a host moves only once its new service has passed. Method: run the pure steps of a move from `web` to `front`. */
+import type { KubeObject } from "@trireme/api";
+import { idOf, storedRelease } from "@trireme/release";
+import { expect, it } from "vitest";
+import {
+  BASELINE,
+  BROKEN,
+  type Change,
+  READY,
+  checkpoint,
+  deleted,
+  live,
+  member,
+  ofService,
+  pod,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
+import { type Attempt, decidePlan, dueObjects } from "./apply.ts";
+import { assertRules } from "./rules.ts";
+import { decideSwitch, dueRoutes } from "./switch.ts";
+import { decideVerify, stamp } from "./verify.ts";
+
+const service = (name: string): KubeObject =>
+  member("Service", name, ofService(name), { spec: { selector: ofService(name).labels, ports: [{ port: 80 }] } });
+
+function ingress(name: string): KubeObject {
+  const paths = [{ path: "/", pathType: "Prefix", backend: { service: { name, port: { number: 80 } } } }];
+  return member("Ingress", name, ofService(name), { spec: { rules: [{ host: "a.test", http: { paths } }] } });
+}
+
+const MEMBERS = [service("web"), workload("web"), ingress("web")];
+const OBJECTS = [service("web"), workload("web"), service("front"), workload("front"), ingress("front")];
+const WAITING: Change = { changed: ["front"], deferred: ["Ingress/web", "Ingress/front"] };
+const attemptsOf = (objects: KubeObject[]) => objects.map((object): Attempt => ({ object, result: "changed" }));
+
+function plan(change: Change) {
+  const state = releasing(OBJECTS, { step: "Plan", ...change });
+  const release = checkpoint(decidePlan({ ...state, pods: [], members: MEMBERS, attempts: attemptsOf(OBJECTS) }))!;
+  return { release, due: dueObjects({ ...state, release }, live(MEMBERS)).map(idOf) };
+}
+
+it("neither deletes the old route nor applies the new one before the switch", () => {
+  const { release, due } = plan({});
+  expect(release).toMatchObject({ step: "Apply", obsolete: [], deferred: ["Ingress/web", "Ingress/front"] });
+  expect(due).toEqual(["Service/web", "Deployment/web", "Service/front", "Deployment/front"]);
+});
+
+it("defers nothing a second time", () => {
+  expect(plan({ hasSwitched: true }).due).toContain("Ingress/front");
+});
+
+it.each([
+  ["its service has passed", READY, READY, "Switch"],
+  ["only a service is broken that was so before", READY, BROKEN, "Switch"],
+  ["its service is broken", BROKEN, READY, "Return failed"],
+])("the next step of a waiting route if %s", (_, front, web, expected) => {
+  const workloads = Object.entries({ front, web }).map(([name, status]) =>
+    status === READY ? workload(name) : { ...workload(name), status: {} },
+  );
+  const stamps = Object.fromEntries(workloads.map((one) => [idOf(one), stamp(one)]));
+  const state = releasing(OBJECTS, { ...WAITING, stamps, baseline: { ...BASELINE, unready: ["web"] } });
+  const observed = { live: live(workloads, pod("front", front), pod("web", web)), visits: [], logs: new Map() };
+  const decision = decideVerify({ ...state, ...observed, tracked: [] });
+  assertRules(state.project, decision);
+  expect(result(decision)).toBe(expected);
+});
+
+it("deletes the old route after the new one is applied, and waits for the proxies", () => {
+  const state = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true });
+  const attempts = attemptsOf(dueRoutes(state, MEMBERS));
+  const after = (stepMs: number, members: KubeObject[]) => decideSwitch({ ...state, attempts, members, stepMs });
+  expect(attempts.map(({ object }) => idOf(object))).toEqual(["Ingress/front"]);
+  expect(deleted(after(0, MEMBERS))).toEqual(["Ingress/web"]);
+  expect([after(1000, []), after(6000, []), after(121_000, MEMBERS)].map(result)).toEqual([
+    "",
+    "Replan",
+    "Return failed",
+  ]);
+});
+
+it("keeps the old route if the new one is rejected", () => {
+  const state = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true });
+  const attempts: Attempt[] = [{ object: ingress("front"), result: "rejected", message: "no" }];
+  const decision = decideSwitch({ ...state, attempts, members: MEMBERS });
+  expect([result(decision), deleted(decision)]).toEqual(["Return failed", []]);
+});
+
+it("stores the switch so that a leader of 0.5.0 plans again", () => {
+  const { release } = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true, held: [] });
+  expect(storedRelease(release)).toMatchObject({ step: "Verify", held: WAITING.deferred });
+  expect(checkpoint({ status: { release: storedRelease(release) } })).toEqual(release);
+});

@@ -1,0 +1,38 @@
+/** The step that gives the routes to pods that have passed. Pure. */
+import type { KubeObject, Service } from "@trireme/api";
+import { inSwitchOrder, isPublishing } from "@trireme/compose";
+import { idOf } from "@trireme/release";
+import { type Attempted, RETRY_MS, UNAVAILABLE_MS, appliedObjects, isRetried, rejections } from "./apply.ts";
+import { fail } from "./failure.ts";
+import { notDeleted, removedMembers } from "./prune.ts";
+import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, advance, pending } from "./release.ts";
+
+/** How long the old ports and pods outlast a change of hosts. A proxy may delay its reload by 3.5 s. */
+const PROXY_RELOAD_MS = 6_000;
+
+/** The API rejects a node port that another Service holds, so such Services are left to the steps Clear and Apply. */
+const isSwitched = (object: KubeObject): boolean =>
+  object.kind === "Ingress" || (isPublishing(object) && (object as Service).spec.type !== "NodePort");
+
+/** Returns the routes that the step applies, in order. */
+export function dueRoutes(state: InRelease, members: readonly KubeObject[]): KubeObject[] {
+  const deferred = appliedObjects(state).filter((one) => state.release.deferred?.includes(idOf(one)));
+  return inSwitchOrder(deferred.filter(isSwitched), members);
+}
+
+/** Of two holders of an address, the older one serves it. So the deletion of that one moves the address in one write. */
+export function decideSwitch(switched: Attempted & { readonly members: readonly KubeObject[] }): Decision {
+  const { members, release, stepMs } = switched;
+  const { deferred = [] } = release;
+  if (isRetried(switched)) return { recheckMs: RETRY_MS };
+  if (rejections(switched).length > 0) return fail(switched, rejections(switched));
+  const leaving = removedMembers(switched, members).filter((one) => isSwitched(one) && deferred.includes(idOf(one)));
+  const deletions = pending(leaving);
+  if (deletions.length > 0)
+    return stepMs > UNAVAILABLE_MS + REFUSED_MS
+      ? fail(switched, deletions.map(notDeleted))
+      : { deletions, recheckMs: RECHECK_MS };
+  const hasHosts = deferred.some((id) => id.startsWith("Ingress/"));
+  if (hasHosts && stepMs < PROXY_RELOAD_MS) return { recheckMs: PROXY_RELOAD_MS - stepMs };
+  return { status: advance(switched, { ...release, step: "Replan" }) };
+}
