@@ -23,20 +23,28 @@ interface Situation {
   readonly old?: number;
   readonly isFixed?: boolean;
   readonly isManifest?: boolean;
+  /** Whether a quota has rejected a further pod. */
+  readonly isAtQuota?: boolean;
 }
 
-function stateOf({ pods, old = 0, isFixed, isManifest }: Situation): ServiceState {
+function stateOf({ pods, old = 0, isAtQuota, isFixed, isManifest }: Situation): ServiceState {
   const template = {
     metadata: { annotations: isManifest ? {} : { [WARM_UP_SECONDS]: "6" } },
     spec: { containers: [] },
   };
   const available = pods.filter((one) => one === "available").length;
+  const conditions = isAtQuota ? [{ type: "ReplicaFailure", status: "True", message: "exceeded quota" }] : [];
   const workload = {
     apiVersion: "apps/v1",
     kind: "Deployment",
     metadata: { name: "web", uid: "web" },
     spec: { replicas: pods.length, template },
-    status: { replicas: pods.length + old, updatedReplicas: pods.length, availableReplicas: available + old },
+    status: {
+      replicas: pods.length + old,
+      updatedReplicas: pods.length,
+      availableReplicas: available + old,
+      conditions,
+    },
   };
   const set = {
     metadata: { uid: "set", ownerReferences: [{ uid: "web" }] },
@@ -66,6 +74,9 @@ it.each<[string, Situation]>([
   ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["available", "waiting"], isFixed: true }],
   ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["available", "waiting"], isManifest: true }],
   ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["waiting", "waiting"] }],
+  ["starting: Started, checking that it stays up", { pods: ["observed"], old: 2, isAtQuota: true }],
+  ["failing: exceeded quota", { pods: ["available"], old: 2, isAtQuota: true }],
+  ["failing: exceeded quota", { pods: ["observed"], old: 2, isAtQuota: true, isManifest: true }],
 ])("is %s with %j", (expected, situation) => {
   const { phase, status } = stateOf(situation);
   expect(`${phase}: ${status}`).toBe(expected);

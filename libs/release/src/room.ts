@@ -31,13 +31,17 @@ export function roomOf(
 ): Room {
   const waiting = pods.filter((pod) => isPodUnschedulable(pod) && !isNominated(pod));
   if (workload.kind !== "Deployment" || !isComposeService(workload) || waiting.length === 0) return NONE;
-  const available = sets.reduce((sum, { status }) => sum + (status?.availableReplicas ?? 0), 0);
   const others = pods.filter((pod) => !waiting.includes(pod) && !isOnLostNode(pod));
-  if (others.length > available) return { excused: waiting, isComplete: false };
+  if (areStarting(others, sets)) return { excused: waiting, isComplete: false };
   const { spec, status } = workload as Deployment;
   const hasOldPods = (status?.replicas ?? 0) > (status?.updatedReplicas ?? 0);
   if (others.length === 0 || hasOldPods || !members.some((one) => isAutoscalerOf(one, workload))) return NONE;
   return { excused: waiting, isComplete: others.length + waiting.length >= (spec.replicas ?? 1) };
+}
+
+/** Whether some new pods are not available yet. Each of them then replaces an old pod, which makes room for the next. */
+export function areStarting(pods: readonly Pod[], sets: readonly ReplicaSet[]): boolean {
+  return pods.length > sets.reduce((sum, { status }) => sum + (status?.availableReplicas ?? 0), 0);
 }
 
 const NONE: Room = { excused: [], isComplete: false };

@@ -41,7 +41,7 @@ import {
   standbyCountOf,
 } from "@trireme/contracts";
 import { startsFirst, writtenBy } from "./deletions.ts";
-import { hasOnlyOldPod, isNominated, roomOf } from "./room.ts";
+import { areStarting, hasOnlyOldPod, isNominated, roomOf } from "./room.ts";
 import { GRACE } from "./states/grace-periods.ts";
 import {
   type Crashes,
@@ -142,7 +142,8 @@ function presentState(
   role: Role,
 ): NamedState & Traits {
   const { isServer, isAwaited = false } = role;
-  const room = roomOf(workload, currentSets(workload, dependents), pods, dependents.members ?? []);
+  const sets = currentSets(workload, dependents);
+  const room = roomOf(workload, sets, pods, dependents.members ?? []);
   const [worst] = decisivePods(workload, pods)
     .flatMap((pod) => (room.excused.includes(pod) ? [] : (diagnose(pod, workload) ?? [])))
     .toSorted((a, b) => PHASES.indexOf(meaningOf(a).phase) - PHASES.indexOf(meaningOf(b).phase));
@@ -172,7 +173,9 @@ function presentState(
   }
   if (isDone) return { ...counts, type: wanted === 0 ? "Stopped" : "Running" };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
-  if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
+  // A quota may have room for only some of the new pods at a time.
+  if (rejected !== undefined && !(isComposeService(workload) && areStarting(pods, sets)))
+    return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
   const all = allPods(workload, dependents);
   const node = all.find((pod) => isOnLostNode(pod) && !isDisposable(pod))?.spec.nodeName;
   const lacksOnlyNode =

@@ -321,9 +321,7 @@ it("reports an autoscaler that cannot read its metric for a minute", () => {
   expect(watch(released(), 90, inactive("ScalingDisabled"))).toEqual(["Healthy"]);
   const world = released();
   expect(watch(world, 55, inactive("FailedGetObjectMetric"))).toEqual(["Healthy"]);
-  expect(watch(world, 10)).toEqual([
-    "web does not scale: its autoscaler cannot read its metric | tri why web -p blog",
-  ]);
+  expect(watch(world, 10)).toEqual(["web does not scale: its autoscaler cannot read its metric | tri why web -p blog"]);
 });
 
 it.each([

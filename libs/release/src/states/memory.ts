@@ -30,7 +30,7 @@ export type ServiceMemory = Readonly<{
 export function remember(memory: ServiceMemory, state: ServiceState, now: number): ServiceMemory {
   const { copyingAt, failingSince, lackedRoom, mostReady, probingSince, stopMs = 0, unreadyAt } = memory;
   assert(now >= (unreadyAt ?? now), "the observations of a service use one monotonic clock");
-  const lacksRoom = state.type === "NoRoom";
+  const lacksRoom = state.type === "NoRoom" || state.type === "QuotaExceeded";
   // While an autoscaler adds replicas, there is always one that starts.
   const hasGrown = state.ready > (mostReady ?? Infinity);
   const startedAt = hasGrown ? now : (probingSince ?? now);

@@ -244,7 +244,8 @@ function passedForSwitch(probed: Probed, tracked: readonly Tracked[]): Tracked[]
   const awaited = tracked.filter(
     ({ workload }) => changed.includes(workload.metadata.name) || servesAny(workload, sites),
   );
-  const hasPassed = (one: Tracked): boolean => one.state.phase === "ready" && isSettled(one, probed.stepMs, GRACE.settle.ms);
+  const hasPassed = (one: Tracked): boolean =>
+    one.state.phase === "ready" && isSettled(one, probed.stepMs, GRACE.settle.ms);
   return awaited.every(hasPassed) ? awaited : undefined;
 }
 
