@@ -295,7 +295,7 @@ export class ProjectImages {
     }
     const other = loaded.find((one) => !isKnown(one));
     if (other === undefined) return { status: "unchanged" };
-    const fix = "push it with `tri image push`, load it onto a second running node, or apply with `--pull`";
+    const fix = "push it with `tri image push NAME`, load it onto a second running node, or apply with `--pull`";
     const message = `only the node "${other.node.metadata.name}" reports this version, which was not pulled: ${fix}`;
     return { status: "missing", message };
   }

@@ -59,7 +59,7 @@ export async function loadEverywhere(
 export function builderOf(folder: string): readonly string[] {
   if (installedRelease() !== undefined) {
     throw cliError("usage", `only a checkout of Trireme builds the images of ${folder}/images.ts`, {
-      fix: "run this command in a checkout, or push the images with `tri image push` and omit --run-images-ts",
+      fix: "run this command in a checkout, or push the images with `tri image push NAME` and omit --run-images-ts",
     });
   }
   const cache = cacheOf(folder);

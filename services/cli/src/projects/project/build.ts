@@ -32,7 +32,7 @@ async function findBuilder(build: Build): Promise<Builder> {
   }
   throw cliError("missing-program", `cannot build the image of ${build.service}: ${reasons.join(", ")}`, {
     place: shownPlace(build.place),
-    fix: "install one of them (`apt-get install buildah`), or send the image with `tri image push` and add --no-build",
+    fix: "install one of them (`apt-get install buildah`), or send the image with `tri image push NAME` and add --no-build",
   });
 }
 

@@ -84,7 +84,10 @@ export class ImageInspector {
         return await this.describe(image, (await images.expect(image, pushed)).id);
       } catch (thrown) {
         if (!hasCode(thrown, "NotFound")) throw thrown;
-        return { status: "missing", message: `${errorFrom(thrown).message}: push it again with \`tri image push\`` };
+        return {
+          status: "missing",
+          message: `${errorFrom(thrown).message}: push it again with \`tri image push NAME\``,
+        };
       }
     }
     const found = await resolve(namespace, image, policy, secrets);

@@ -179,7 +179,7 @@ export class ImagePuller {
       if (policy === "Never") {
         // Use the same message for missing and unauthorized images, to avoid revealing which images are present.
         const why = `Container image "${image}" is not present with pull policy of Never`;
-        return { reason: "ErrImageNeverPull", message: `${why}: push it to the nodes with \`tri image push\`` };
+        return { reason: "ErrImageNeverPull", message: `${why}: push it to the nodes with \`tri image push NAME\`` };
       }
       events.normal(pod, "Pulling", `Pulling image "${image}"`);
       const requestedAt = clock.monotonic();
@@ -227,7 +227,7 @@ export class ImagePuller {
       const local = await this.findLocal(image, containers).catch(() => undefined);
       if (local?.isUsed === true) return local.id;
       const start = hasCode(error, "ServiceUnavailable") ? "start a node that has it, or " : "";
-      const fix = `${start}push it again with \`tri image push\``;
+      const fix = `${start}push it again with \`tri image push NAME\``;
       return { reason: "ErrImagePull", message: `${errorFrom(error).message}: ${fix}` };
     }
   }

@@ -60,8 +60,8 @@ export function pullAdvice({ image, error, isLocal, used, usedNode, given }: Pul
       : `Registry ${registry} requires credentials, or the image does not exist: ${login}`;
   }
   return hasCode(error, "NotFound")
-    ? "Check the name and the tag, or push the image to the nodes with `tri image push`"
-    : "Check the name and that the registry can be reached, or push the image to the nodes with `tri image push`";
+    ? "Check the name and the tag, or push the image to the nodes with `tri image push NAME`"
+    : "Check the name and that the registry can be reached, or push the image to the nodes with `tri image push NAME`";
 }
 
 /** The messages are those of Go's TLS and HTTP clients. */
