@@ -12,7 +12,6 @@ import { Oracle } from "./oracle.ts";
 import { PROFILES, profileOf } from "./profiles.ts";
 import { Users } from "./users.ts";
 
-const ROUNDS = 3;
 /** Faults end this long after the start of a round. */
 const FAULTS_MS = 30_000;
 /** Shorter than the default timeout of a release and than the periodic resync, which would hide a missed event. */
@@ -83,8 +82,7 @@ async function play(seed: number, time: VirtualTime, recorder: Recorder): Promis
   const users = new Users({ cluster, time, prng, oracle, count, note });
   faults.start(cluster, profile.pause > 0 ? 2 : 1);
 
-  const edits = Array.from({ length: ROUNDS }, () => () => users.round());
-  for (const [round, run] of [() => users.begin(), ...edits, ...users.migrations()].entries()) {
+  for (const [round, run] of users.rounds().entries()) {
     note(`round ${round}`);
     const start = time.monotonic();
     faults.profile = { ...profile, crash: 0, pause: 0 };

@@ -23,6 +23,8 @@ import { type File, type Flaw, convert } from "./files.ts";
 import type { Oracle } from "./oracle.ts";
 import { STEPS, WRITES } from "./profiles.ts";
 
+const EDITS = 3;
+
 export interface UsersOptions {
   readonly cluster: SimulatedCluster;
   readonly time: VirtualTime;
@@ -57,13 +59,19 @@ export class Users {
     options.cluster.api.onChange(PROJECTS, () => this.waiting.splice(0).forEach((wake) => wake()));
   }
 
+  /** Returns the rounds of a seed. */
+  rounds(): (() => Promise<void>)[] {
+    const edits = Array.from({ length: EDITS }, () => () => this.round());
+    return [() => this.begin(), ...edits, ...this.rareCase(), ...this.migrations()];
+  }
+
   /** Deploys the project, in a few seeds without a good revision. */
-  begin(): Promise<void> {
+  private begin(): Promise<void> {
     return this.chance(0.1) ? this.round() : this.apply(this.command(this.file));
   }
 
   /** Runs an apply, and a second action at one of its steps. The first client may be killed there. */
-  async round(): Promise<void> {
+  private async round(): Promise<void> {
     const { oracle, prng, time } = this.options;
     const step = pick(prng, [...WRITES, ...STEPS, "Verify", "Verify", "Prune", "Done"]);
     const second = pick(prng, [
@@ -89,28 +97,53 @@ export class Users {
     if (!WRITES.includes(step)) await Promise.race([client, this.until(() => oracle.step === step)]);
     if (this.chance(0.5)) await sleepOn(time, prng.int(0, step.startsWith("Verify") ? 2500 : 60));
     if (second === "repeat") await this.apply(first);
-    if (second === "edit") await this.editByHand();
+    if (second === "edit") await this.editByHand(pick(prng, ["stops", "stops", "edits", "edits", "deletes"]));
     if (second === "suspend") await writeSpec(this.store, { suspend: true, requestID: `${++this.serial}` });
     if (second === "apply") await this.apply(this.edit(this.chance(0.5) ? pick(prng, flaws) : undefined, false));
     await client;
   }
 
+  /** Returns the rounds of a case that random edits rarely reach, or none. */
+  private rareCase(): (() => Promise<void>)[] {
+    const { oracle, prng } = this.options;
+    const tag = `${++this.serial}`;
+    const round = (file: File, spec: ProjectSpec) => (): Promise<void> =>
+      this.apply({ ...this.command(file), isInline: true, spec });
+    const good = { web: tag, queue: tag };
+    // A hand-written Project omits a service that has had a good revision, and one that has had none.
+    const orphans = [
+      round(good, { removeOrphans: true }),
+      round({ ...good, worker: `${tag}-missing` }, { onFailure: "Keep" }),
+      round({ web: tag }, {}),
+    ];
+    const repair = async (): Promise<void> => {
+      const client = round({ web: `${tag}-missing` }, { removeOrphans: true })();
+      await Promise.race([client, this.until(() => oracle.step === "Verify")]);
+      await this.editByHand("edits");
+      await client;
+    };
+    return pick(prng, [orphans, [repair], [], []]);
+  }
+
   /** Returns the rounds of a project with a migration: a good release, one that may fail, and the first version again. */
-  migrations(): (() => Promise<void>)[] {
+  private migrations(): (() => Promise<void>)[] {
     const { oracle, prng } = this.options;
     const front = pick(prng, ["web", "web", "site"]);
     const flawed = pick(prng, ["worker", "worker", "worker", "migrate", undefined]);
     const isBreaking = this.chance(0.7);
     // Without a task, the site migrates as it starts.
-    const hasTask = front === "site" || flawed === "migrate" || this.chance(0.7);
+    const hasTask = front === "site" || flawed === "migrate" || this.chance(0.5);
     const fileOf = (tag: string): File => ({ ...(hasTask && { migrate: tag }), [front]: tag, worker: tag });
     const first = fileOf(`${++this.serial}`);
     const tag = `${++this.serial}.${Number(isBreaking)}`;
-    const second = { ...fileOf(tag), ...(flawed && { [flawed]: `${tag}-missing` }) };
+    // A worker that hangs fails only at the timeout. By then, a rollback needs a new pod of the old site.
+    const hangs = flawed === "worker" && !hasTask;
+    const second = { ...fileOf(tag), ...(flawed && { [flawed]: `${tag}-${hangs ? "hangs" : "missing"}` }) };
     const stays = flawed === "worker" && (isBreaking || hasTask);
     const round = (file: File, phase: string) => (): Promise<void> => {
       oracle.expected = phase;
-      return this.apply({ ...this.command(file), isInline: true, spec: { removeOrphans: true } });
+      const spec = { removeOrphans: true, timeoutSeconds: hangs && file === second ? 50 : 300 };
+      return this.apply({ ...this.command(file), isInline: true, spec });
     };
     const rounds = [round(first, "Succeeded"), round(second, stays ? "Failed" : flawed ? "RolledBack" : "Succeeded")];
     // A service that stops first cannot be tried, so it would be the user who takes it down.
@@ -211,14 +244,13 @@ export class Users {
   }
 
   /** Stops or deletes a workload, or gives it an image that works. It prefers one that does not serve. */
-  private async editByHand(): Promise<void> {
+  private async editByHand(how: "stops" | "edits" | "deletes"): Promise<void> {
     const { cluster, oracle, prng, note } = this.options;
     const all = oracle.workloads();
     if (all.length === 0) return;
     const workload = all.find(({ metadata }) => !oracle.isServing(metadata.name)) ?? pick(prng, all);
     const { name } = workload.metadata;
     const client = cluster.client.resource(resourceForKind("apps/v1", workload.kind!)!, NAMESPACE);
-    const how = pick(prng, ["stops", "stops", "edits", "edits", "deletes"]);
     note(`a user ${how} ${name}`);
     const containers = [{ name, image: `${name}:${++this.serial}` }];
     const body = how === "stops" ? (stopPatch(workload) ?? {}) : { spec: { template: { spec: { containers } } } };
