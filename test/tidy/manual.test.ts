@@ -5,12 +5,12 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ALIASES, canonicalArguments } from "../../services/cli/src/commands/conventions.ts";
-import { COMMAND_NAMES, createProgram } from "../../services/cli/src/commands/program.ts";
+import { ALIASES } from "../../services/cli/src/commands/conventions.ts";
 import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
+import { rejectionOf } from "./parser.ts";
 import { renderEveryday, renderLosses, renderPlot, renderRush } from "./plot.ts";
-import { type Command, renderReference } from "./reference.ts";
+import { renderReference } from "./reference.ts";
 import { ROOT, type RepoFile, readRepo } from "./repo.ts";
 
 process.env.TRIREME_ROOT = ROOT;
@@ -141,24 +141,12 @@ describe("the manual", () => {
 });
 
 describe("documented commands", () => {
-  function disableActions(command: Command): void {
-    command.action(() => {}).configureOutput({ writeOut: () => {} });
-    command.commands.forEach(disableActions);
-  }
-
   /** Returns the errors of the parser for the `tri` commands of a document. No command runs. */
   async function errorsOf({ path, text }: RepoFile): Promise<string[]> {
     const errors: string[] = [];
     for (const args of triCommandsOf(text)) {
-      try {
-        const canonical = canonicalArguments(args, COMMAND_NAMES);
-        const program = await createProgram(canonical);
-        program.commands.forEach(disableActions);
-        await program.parseAsync(canonical, { from: "user" });
-      } catch (error) {
-        const { code, message } = error as { code?: string; message: string };
-        if (code !== "commander.helpDisplayed") errors.push(`${path}: tri ${args.join(" ")}: ${message}`);
-      }
+      const rejection = await rejectionOf(args);
+      if (rejection !== undefined) errors.push(`${path}: tri ${args.join(" ")}: ${rejection}`);
     }
     return errors;
   }
