@@ -65,6 +65,7 @@ const SHORT: Stages<Command> = [
       ...WITHOUT_CLUSTER,
       ["sim", "--first=1", "--seeds=10", "--jobs=1"],
       ["sim-control", "--first=1", "--seeds=2", "--jobs=1"],
+      ["sim-projects", "--first=1", "--seeds=2", "--jobs=1"],
       // These seeds begin with a failover, a recovery and a restore of the cluster.
       ["sim-data", "--ci", "--first=8", "--jobs=1"],
     ],

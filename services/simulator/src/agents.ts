@@ -17,8 +17,14 @@ import type { ApiClient } from "@trireme/client";
 import { SERVES_GATE } from "@trireme/contracts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-/** Returns the durations of a pod's life in milliseconds. Infinity means that the next stage is never reached. */
-export type PodModel = (pod: Pod) => {
+/**
+ * Returns the durations of a pod's life in milliseconds. Infinity means that the next stage is never reached. `port` is
+ * set for a probe.
+ */
+export type PodModel = (
+  pod: Pod,
+  port?: number,
+) => {
   /** Time from binding until the pod is ready. */
   readonly startMs: number;
   /** Time from readiness until the pod succeeds. */

@@ -21,7 +21,7 @@ export interface Connection extends Pick<MemoryRequest, "user" | "as"> {
 }
 
 const VERBS = { GET: "get", POST: "create", PUT: "update" } as const;
-const POD_PATH = /^\/api\/v1\/namespaces\/([^/]+)\/pods\/(?:https?:)?([^/:]+)(?::\d+)?\/(log|proxy)/;
+const POD_PATH = /^\/api\/v1\/namespaces\/([^/]+)\/pods\/(?:https?:)?([^/:]+)(?::(\d+))?\/(log|proxy)/;
 
 /** Creates a client for the built-in resources. Discovery reports no others. */
 export function createVirtualClient(connection: Connection): ApiClient {
@@ -43,13 +43,13 @@ export function createVirtualClient(connection: Connection): ApiClient {
 async function sendRaw(connection: Connection, method: string, path: string): Promise<unknown> {
   if (path === "/apis") return { items: [] };
   if (path.startsWith(`${IMAGE_API_PATH}/list`)) return { images: [] };
-  const [, namespace, name, subresource] = POD_PATH.exec(path) ?? [];
+  const [, namespace, name, port, subresource] = POD_PATH.exec(path) ?? [];
   if (name === undefined) throw new TriremeError("NotFound", `${method} ${path} is not simulated`);
   await sleepOn(connection.process, 1);
   const pod = connection.api
     .objects(PODS)
     .find(({ metadata }) => metadata.namespace === namespace && metadata.name === name);
-  return pod && subresource === "proxy" ? connection.model?.(pod).httpStatus : undefined;
+  return pod && subresource === "proxy" ? connection.model?.(pod, Number(port)).httpStatus : undefined;
 }
 
 /** The latest renewal of each stored Lease. Renewals bypass the API, because they would dominate the run time. */

@@ -1,4 +1,5 @@
 import type { Bug } from "../../bugs.ts";
+import { BUGS as PAIR_BUGS } from "../pairs/bugs.ts";
 
 function bug(name: string, file: string, from: string, to: string, profile = "races"): Bug<string> {
   return { name, profile, changes: [{ file: `controllers/src/workloads/project/${file}`, from, to }] };
@@ -33,4 +34,5 @@ export const BUGS: readonly Bug<string>[] = [
     'Message => ({ type: this.context.caches.projects.get(name, name)?.status ? "acted" : "changed" })',
     "crashes",
   ),
+  ...PAIR_BUGS,
 ];

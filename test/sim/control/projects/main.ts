@@ -10,7 +10,14 @@ const simulation = {
   profileOf,
   counted: COUNTED,
   seeds: 200,
-  ciSeeds: 8,
+  ciSeeds: 20,
 };
 
-await runCommand(simulation, async () => (await import("./run.ts")).playSeed);
+await runCommand(simulation, async () => {
+  const { playSeed } = await import("./run.ts");
+  const { playPair } = await import("../pairs/run.ts");
+  return async (seed, recorder) => {
+    await playPair(seed, recorder);
+    await playSeed(seed, recorder);
+  };
+});

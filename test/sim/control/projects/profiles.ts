@@ -37,4 +37,8 @@ export const COUNTED = [
   "pauses",
   "writes fenced",
   "responses lost",
+  "pairs released",
+  "pairs undone",
+  "pairs left failed",
+  "fixes printed",
 ];

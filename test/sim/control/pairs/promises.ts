@@ -1,0 +1,130 @@
+/** What each sentence of a plan promises. Pure; it uses no function of libs/release. */
+import { HOST_VARIABLE } from "@trireme/contracts";
+import {
+  type Evidence,
+  type Sentence,
+  earlierRuns,
+  failedVisits,
+  keptAddresses,
+  returnsWithDowntime,
+  startedRuns,
+} from "./step.ts";
+import { type Service, type Version, environmentOf, imageOf, namesOf } from "./versions.ts";
+
+interface Claim {
+  readonly step: Evidence;
+  /** The subject of the sentence, and its service in both versions. */
+  readonly name: string;
+  readonly old: Service | undefined;
+  readonly next: Service | undefined;
+  /** The groups of the sentence's pattern. */
+  readonly words: readonly string[];
+}
+
+/** How a plan shows the value of a key. */
+const SHOWN: Readonly<Record<string, (service: Service) => string | undefined>> = {
+  image: (service) => imageOf(service).split(":")[1],
+  ports: ({ port, published }) => (published === undefined ? undefined : `${published}:${port}`),
+  hosts: ({ host }) => host,
+  volumes: ({ volume }) => volume && `${volume}:/data`,
+  replicas: ({ autoscale, replicas = 1 }) => (autoscale ? `${autoscale.min} to ${autoscale.max}` : `${replicas}`),
+  schedule: ({ schedule }) => schedule,
+};
+
+/** For each setting that a plan names without its value, the keys of the file from which it follows. */
+const CAUSES: Readonly<Record<string, (service: Service, version: Version) => unknown>> = {
+  healthcheck: ({ port }) => port,
+  "container ports": ({ port, published }) => [port, published],
+  depends_on: (_, version) => namesOf(version, "task"),
+  resources: ({ autoscale }) => autoscale === undefined,
+};
+
+function differs({ next, old, step }: Claim, read: (service: Service, version: Version) => unknown): boolean {
+  return Boolean(old && next) && JSON.stringify(read(old!, step.from)) !== JSON.stringify(read(next!, step.to));
+}
+
+function isVariableChanged({ name, next, old, words: [variable, how] }: Claim): boolean {
+  const [before, after] = [old, next].map(
+    (service) => service && (variable === HOST_VARIABLE ? service.host : environmentOf(name, service)[variable!]),
+  );
+  return before !== after && how === (before === undefined ? "added" : after === undefined ? "removed" : "changed");
+}
+
+/** Whether a release has replaced each container of a service. A failed release may have left those that it needs. */
+function isReplaced({ name, step }: Claim): boolean {
+  if (step.outcome !== "released" || step.steps.at(-2)?.outcome === "stays") return true;
+  return earlierRuns(step, name).every(({ endedAt }) => endedAt <= step.now);
+}
+
+const isServed = ({ name, step }: Claim): boolean =>
+  returnsWithDowntime(step, name) ||
+  keptAddresses(step).every(([address, owner]) => owner !== name || failedVisits(step, address).length === 0);
+
+/** Whether the old containers had ended when the first new one started. That is what the downtime is for. */
+function stopsFirst({ name, step }: Claim): boolean {
+  const firstStart = Math.min(...startedRuns(step, name).map(({ startedAt }) => startedAt));
+  return earlierRuns(step, name).every(({ endedAt }) => endedAt <= firstStart);
+}
+
+/** Whether a task has run once, and has ended before a new version of a server started. */
+function runsOnceAndFirst({ name, next, step }: Claim): boolean {
+  const runs = startedRuns(step, name);
+  if (next?.role !== "task" || runs.length > 1) return false;
+  if (runs.length === 0) return step.outcome !== "released";
+  const updated = namesOf(step.to, "server").filter((one) => step.from[one]?.version !== step.to[one]!.version);
+  return updated.every((server) =>
+    startedRuns(step, server).every(
+      (run) => run.version !== step.to[server]!.version || run.startedAt >= runs[0]!.endedAt,
+    ),
+  );
+}
+
+function isNew(claim: Claim): boolean {
+  const { next, old, words } = claim;
+  if (old !== undefined || next === undefined) return false;
+  const isShown = words[0] === imageOf(next) && words[1] === SHOWN["ports"]!(next);
+  return isShown && (next.role !== "task" || runsOnceAndFirst(claim));
+}
+
+const hasVolume = (version: Version, subject: string): boolean =>
+  Object.values(version).some(({ volume }) => `volume ${volume}` === subject);
+
+/** A rollback that leaves out a removed task still creates its other objects. Their subjects end with its name. */
+function isNewObject({ name, step: { command, from, to } }: Claim): boolean {
+  const owner = name.split(" ").at(-1)!;
+  const isOfTask = command.startsWith("tri rollback") && to[owner]?.role === "task" && !(owner in from);
+  return isOfTask || (hasVolume(to, name) && !hasVolume(from, name));
+}
+
+/** The rules of `oracle.ts` check the state after a release, and what the plan does not announce. */
+const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
+  [/^restarts, without downtime$/, (claim) => isServed(claim) && isReplaced(claim)],
+  [/^restarts, with downtime(?:; if it is no database, .*)?$/, (claim) => stopsFirst(claim) && isReplaced(claim)],
+  [/^runs again$/, runsOnceAndFirst],
+  [/^changes from its next run on$/, ({ next }) => next?.role === "job"],
+  [/^new, image ([^,]+)(?:, ports (\S+))?$/, isNew],
+  [/^to be removed$/, ({ next, old }) => old !== undefined && next === undefined],
+  [/^new$/, isNewObject],
+  [/^removed, with its data$/, ({ name, step }) => !hasVolume(step.to, name) && step.command.includes("--volumes")],
+  [/^environment (\w+) (added|changed|removed)$/, isVariableChanged],
+  [
+    new RegExp(`^(${Object.keys(SHOWN).join("|")}) (.+) -> (.+)$`),
+    ({ next, old, words: [key, ...values] }) =>
+      [old, next].every((service, i) => service !== undefined && values[i] === (SHOWN[key!]!(service) ?? "none")),
+  ],
+  [new RegExp(`^(${Object.keys(CAUSES).join("|")}) changed$`), (claim) => differs(claim, CAUSES[claim.words[0]!]!)],
+  [
+    /^kind (?:Deployment -> StatefulSet|StatefulSet -> Deployment)$/,
+    (claim) => differs(claim, ({ autoscale, order, replicas, volume }) => [autoscale, order, replicas, volume]),
+  ],
+  [/^settings changed \(.+\)$/, (claim) => differs(claim, (service) => service)],
+  [/^stays ended after an error, since it has no `restart`$/, ({ next }) => (next?.restart ?? "no") === "no"],
+];
+
+/** Returns why a sentence of a plan was not true. A sentence without a row in the table is never true. */
+export function brokenPromise(step: Evidence, { subject: name, text }: Sentence): string[] {
+  const [pattern, holds] = PROMISES.find(([one]) => one.test(text)) ?? [];
+  if (pattern === undefined || holds === undefined) return [`the oracle has no promise for "${name}: ${text}"`];
+  const claim = { step, name, old: step.from[name], next: step.to[name], words: pattern.exec(text)!.slice(1) };
+  return holds(claim) ? [] : [`"${name}: ${text}" was not true`];
+}
