@@ -1,4 +1,4 @@
-import { Agent, request } from "node:http";
+import { Agent, type OutgoingHttpHeaders, request } from "node:http";
 import { Agent as SecureAgent, request as secureRequest } from "node:https";
 
 /** Timeout for receiving the complete response. */
@@ -10,9 +10,9 @@ const MAX_IDLE_MS = 3_000;
  * Sends one GET without a retry. Rejects unless the complete response is a 200 within `timeoutMs`, including the wait
  * for a connection. Certificates are not verified.
  */
-function get(url: string, agent: Agent | false, timeoutMs: number): Promise<string> {
+function get(url: string, agent: Agent | false, timeoutMs: number, given: OutgoingHttpHeaders = {}): Promise<string> {
   return new Promise((resolve, reject) => {
-    const headers = agent === false ? { connection: "close" } : {};
+    const headers = agent === false ? { ...given, connection: "close" } : given;
     const isSecure = url.startsWith("https:");
     const options = { agent, headers, rejectUnauthorized: false };
     const req = (isSecure ? secureRequest : request)(url, options, (res) => {
@@ -29,8 +29,8 @@ function get(url: string, agent: Agent | false, timeoutMs: number): Promise<stri
 }
 
 /** Sends one GET on a new connection without a retry. Rejects after `timeoutMs` or if the status is not 200. */
-export function fetchText(url: string, timeoutMs = TIMEOUT_MS): Promise<string> {
-  return get(url, false, timeoutMs);
+export function fetchText(url: string, timeoutMs = TIMEOUT_MS, headers: OutgoingHttpHeaders = {}): Promise<string> {
+  return get(url, false, timeoutMs, headers);
 }
 
 /**

@@ -28,6 +28,7 @@ export const BEFORE_RELEASE = {
   e2e: paths("e2e", [
     "compose/hardening",
     "compose/images",
+    "compose/pairs",
     "compose/ports",
     "compose/users",
     "examples/uploads",

@@ -14,7 +14,7 @@ sim-data --bugs: unmeasured
 sim-data --first=1: 118
 sim-data --seeds=2000: 5123
 sim-projects: unmeasured
-sim-projects --ci: 27
+sim-projects --ci: 45
 soak: unmeasured
 test/applications/scenario.test.ts: unmeasured
 test/containers/checks.test.ts --fault kill the leader: 1
@@ -38,6 +38,7 @@ test/e2e/compose/keeps-data.test.ts: 137
 test/e2e/compose/like-docker.test.ts: 212
 test/e2e/compose/loop.test.ts: 357
 test/e2e/compose/move.test.ts: 90
+test/e2e/compose/pairs.test.ts: 300
 test/e2e/compose/ports.test.ts: 78
 test/e2e/compose/proxies.test.ts: 52
 test/e2e/compose/releases.test.ts: 116
