@@ -67,7 +67,7 @@ class Draw {
 
 const RESTARTS: Readonly<Record<Role, readonly (string | undefined)[]>> = {
   server: [undefined, "no", "always", "unless-stopped", "on-failure"],
-  worker: [undefined, "always", "unless-stopped"],
+  worker: [undefined, "always", "unless-stopped", "on-failure"],
   task: [undefined, "no"],
   job: [undefined, "no"],
 };
@@ -182,6 +182,12 @@ const EDITS: Readonly<Record<string, Edit>> = {
     applies: always,
     change(service, { draw }) {
       service.restart = draw.other(service.restart, RESTARTS[service.role]);
+    },
+  },
+  "restart of a worker on failure": {
+    applies: ({ restart, role }) => role === "worker" && restart !== "on-failure",
+    change(service) {
+      service.restart = "on-failure";
     },
   },
   server: addsOrRemoves("server"),

@@ -114,7 +114,7 @@ const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   ],
   [new RegExp(`^(${Object.keys(CAUSES).join("|")}) changed$`), (claim) => differs(claim, CAUSES[claim.words[0]!]!)],
   [
-    /^kind (?:Deployment -> StatefulSet|StatefulSet -> Deployment)$/,
+    /^order (?:start-first -> stop-first|stop-first -> start-first)$/,
     (claim) => differs(claim, ({ autoscale, order, replicas, volume }) => [autoscale, order, replicas, volume]),
   ],
   [/^settings changed \(.+\)$/, (claim) => differs(claim, (service) => service)],
