@@ -15,6 +15,12 @@ export const BUGS: readonly Bug<string>[] = [
   bug("print a fix that the parser rejects", "release/src/plan.ts", "tri backup enable", "tri backup enable --now"),
   bug("advise a rollback to the failed revision", FAILURE, ADVICE, ADVICE.replace("}", " + 1}")),
   bug(
+    "reset the replicas of a service that gets autoscale",
+    "release/src/overrides.ts",
+    "return (live as Partial<Deployment>).spec?.replicas;",
+    "return undefined;",
+  ),
+  bug(
     "stop old replicas before new ones are ready",
     "compose/src/convert/workload.ts",
     "maxUnavailable: stopsFirst ? step : 0",

@@ -135,6 +135,12 @@ const EDITS: Readonly<Record<string, Edit>> = {
       service.version += 1;
     },
   },
+  "container port": {
+    applies: isServer,
+    change(service) {
+      service.port! += 1;
+    },
+  },
   "published port": {
     applies: isServer,
     change(service, { draw }) {
@@ -147,8 +153,15 @@ const EDITS: Readonly<Record<string, Edit>> = {
       service.host = service.published && service.host && draw.chance(0.5) ? undefined : draw.host();
     },
   },
+  "service of a host": {
+    applies: ({ host }) => host !== undefined,
+    change(service, { draw, version }) {
+      version[draw.name("server")] = { ...newService(draw, "server"), host: service.host };
+      service.host = undefined;
+    },
+  },
   name: {
-    applies: (service) => !isServer(service),
+    applies: always,
     change(service, { draw, name, version }) {
       delete version[name];
       version[draw.name(service.role)] = service;
@@ -158,6 +171,13 @@ const EDITS: Readonly<Record<string, Edit>> = {
     applies: (service) => keepsRunning(service) && service.autoscale === undefined,
     change(service, { draw }) {
       service.replicas = draw.other(service.replicas ?? 1, [1, 2, 3]);
+    },
+  },
+  autoscale: {
+    applies: isServer,
+    change(service, { draw }) {
+      service.replicas = service.autoscale && draw.oneOf(1, 2, 3);
+      service.autoscale = service.autoscale ? undefined : draw.range();
     },
   },
   "range of autoscale": {
@@ -211,10 +231,12 @@ function firstVersion(draw: Draw, edit: string): Version {
 function withFlaw(draw: Draw, first: Version, corrected: Version): Version {
   const name = draw.oneOf(...Object.keys(corrected));
   const service = corrected[name]!;
-  // Errors are a flaw only in comparison with a version that has responded.
+  // Errors are a flaw only in comparison with a version that has responded, and silence only at a site.
   const before = addressesOf(first);
   const wasServed = [...addressesOf(corrected)].some(([address, owner]) => owner === name && before.has(address));
-  const flaw = draw.oneOf(...FLAWS[service.role].filter((one) => one !== "errors" || wasServed));
+  const hasNoSite = isServer(service) && (service.host ?? service.published) === undefined;
+  const isFlaw = (one: Flaw): boolean => (one === "errors" ? wasServed : one !== "hangs" || !hasNoSite);
+  const flaw = draw.oneOf(...FLAWS[service.role].filter(isFlaw));
   return { ...corrected, [name]: { ...service, flaw } };
 }
 

@@ -9,6 +9,7 @@ import {
   earlierRuns,
   failedVisits,
   keptAddresses,
+  mayFail,
   pageBefore,
   says,
   startedRuns,
@@ -35,9 +36,9 @@ function wrongOutcome({ outcome, to }: Evidence): string[] {
 }
 
 function unannouncedDowntime(step: Evidence): string[] {
-  return keptAddresses(step).flatMap(([address, service]) => {
+  return keptAddresses(step).flatMap(([address]) => {
     const failed = failedVisits(step, address);
-    if (failed.length === 0 || announcesDowntime(step, service)) return [];
+    if (failed.length === 0 || mayFail(step, address)) return [];
     const times = [failed[0]!, failed.at(-1)!].map(({ at }) => (at - step.startedAt) / 1000);
     return `${failed.length} requests for ${address} failed, after ${times.join(" to ")} s: ${failed[0]!.error}`;
   });
@@ -101,7 +102,7 @@ function wrongContainers(step: Evidence): string[] {
 function lostData(step: Evidence): string[] {
   const before = addressesOf(step.from);
   return keptAddresses(step).flatMap(([address, service]) => {
-    const { volume } = step.to[service]!;
+    const { volume } = step.to[addressesOf(step.to).get(address) ?? ""] ?? {};
     const identifier = pageBefore(step, address)!.split(" ")[2];
     if (identifier === undefined || volume !== step.from[before.get(address) ?? ""]?.volume) return [];
     const pages = step.ledger.visitsOf(address).flatMap(({ at, page }) => (at >= step.startedAt && page) || []);

@@ -7,9 +7,10 @@ import {
   failedVisits,
   keptAddresses,
   returnsWithDowntime,
+  shownAddress,
   startedRuns,
 } from "./step.ts";
-import { type Service, type Version, environmentOf, imageOf, namesOf } from "./versions.ts";
+import { type Service, type Version, addressesOf, environmentOf, imageOf, namesOf } from "./versions.ts";
 
 interface Claim {
   readonly step: Evidence;
@@ -33,8 +34,8 @@ const SHOWN: Readonly<Record<string, (service: Service) => string | undefined>> 
 
 /** For each setting that a plan names without its value, the keys of the file from which it follows. */
 const CAUSES: Readonly<Record<string, (service: Service, version: Version) => unknown>> = {
-  healthcheck: ({ port }) => port,
-  "container ports": ({ port, published }) => [port, published],
+  healthcheck: ({ host, port, published }) => (host ?? published) && port,
+  "container ports": ({ host, port, published }) => (published ?? host === undefined) && port,
   depends_on: (_, version) => namesOf(version, "task"),
   resources: ({ autoscale }) => autoscale === undefined,
 };
@@ -86,6 +87,11 @@ function isNew(claim: Claim): boolean {
   return isShown && (next.role !== "task" || runsOnceAndFirst(claim));
 }
 
+function movesFromAnother({ name, step, words }: Claim): boolean {
+  const address = [...addressesOf(step.to).keys()].find((one) => shownAddress(one) === words[0]) ?? "";
+  return addressesOf(step.to).get(address) === name && (addressesOf(step.from).get(address) ?? name) !== name;
+}
+
 const hasVolume = (version: Version, subject: string): boolean =>
   Object.values(version).some(({ volume }) => `volume ${volume}` === subject);
 
@@ -100,6 +106,8 @@ function isNewObject({ name, step: { command, from, to } }: Claim): boolean {
 const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   [/^restarts, without downtime$/, (claim) => isServed(claim) && isReplaced(claim)],
   [/^restarts, with downtime(?:; if it is no database, .*)?$/, (claim) => stopsFirst(claim) && isReplaced(claim)],
+  [/^restarts$/, isReplaced],
+  [/^(port \d+|\S+\/) moves with downtime, because .+$/, movesFromAnother],
   [/^runs again$/, runsOnceAndFirst],
   [/^changes from its next run on$/, ({ next }) => next?.role === "job"],
   [/^new, image ([^,]+)(?:, ports (\S+))?$/, isNew],

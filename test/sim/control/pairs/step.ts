@@ -43,7 +43,17 @@ export function returnsWithDowntime(step: Step, service: string): boolean {
 }
 
 export const announcesDowntime = (step: Step, service: string): boolean =>
-  says(step, service, /with downtime/) || returnsWithDowntime(step, service);
+  says(step, service, /^restarts, with downtime/) || returnsWithDowntime(step, service);
+
+export const shownAddress = (address: string): string =>
+  address.startsWith(":") ? `port ${address.slice(1)}` : `${address}/`;
+
+/** Whether a plan lets an address fail requests. An address moves only in a release that succeeds. */
+export function mayFail(step: Step, address: string): boolean {
+  const owners = [step.from, step.to].flatMap((version) => addressesOf(version).get(address) ?? []);
+  const moves = step.plan.some(({ text }) => text.startsWith(`${shownAddress(address)} moves with downtime`));
+  return owners.some((owner) => announcesDowntime(step, owner)) || (moves && step.outcome === "released");
+}
 
 export const startedRuns = ({ ledger, startedAt }: Evidence, service: string): Run[] =>
   ledger.runsOf(service).filter((run) => run.startedAt >= startedAt);
@@ -55,9 +65,10 @@ export const earlierRuns = ({ ledger, startedAt }: Evidence, service: string): R
 export const pageBefore = ({ ledger, startedAt }: Evidence, address: string): string | undefined =>
   ledger.visitsOf(address).findLast(({ at }) => at < startedAt)?.page;
 
-/** Returns the addresses that were served before the step and that it must keep, each with its service. */
+/** Returns the addresses that were served before the step and that it must keep. A failed release keeps all. */
 export function keptAddresses(step: Evidence): [string, string][] {
-  return [...addressesOf(step.to)].filter(([address]) => pageBefore(step, address) !== undefined);
+  const kept = addressesOf(step.outcome === "released" ? step.to : step.from);
+  return [...kept].filter(([address]) => pageBefore(step, address) !== undefined);
 }
 
 export const failedVisits = ({ ledger, startedAt }: Evidence, address: string): Visit[] =>

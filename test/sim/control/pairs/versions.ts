@@ -92,6 +92,7 @@ export function composeFile(project: string, version: Version): string {
       stop_grace_period: "1s",
       restart,
       ports: published && [`${published}:${port}`],
+      expose: port && (host ?? published) === undefined ? [`${port}`] : undefined,
       volumes: volume && [`${volume}:/data`],
       depends_on: role === "server" && tasks.length > 0 ? Object.fromEntries(tasks) : undefined,
       deploy: { replicas, update_config: order && { order } },
