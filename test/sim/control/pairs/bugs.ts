@@ -32,4 +32,10 @@ export const BUGS: readonly Bug<string>[] = [
     "if (unmet.length === 0) return",
     "return",
   ),
+  bug(
+    "repeat a scheduled run that has failed",
+    "compose/src/convert/workload.ts",
+    "restarts && !isScheduled(source)",
+    "restarts",
+  ),
 ];

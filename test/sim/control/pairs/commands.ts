@@ -3,7 +3,7 @@ import { parseArgs } from "node:util";
 import { PROJECTS, type ProjectProblem } from "@trireme/api";
 import { sleepOn } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { convert, loadSent } from "@trireme/compose";
+import { convert, describeNextRuns, loadSent } from "@trireme/compose";
 import {
   type Plan,
   type ProjectStore,
@@ -69,7 +69,8 @@ export class Commands {
     if (plan.obstacles.length > 0)
       return { code: 1, stdout: "", stderr: [...plan.obstacles, "nothing was applied"].join("\n") };
     if (name !== "plan" && !flags["dry-run"]) return this.release(plan, name === "rollback" || flags["no-rollback"]);
-    const lines = differencesOf(plan).map(({ subject, text }) => `${subject}: ${text}\n`);
+    const sentences = [...differencesOf(plan), ...describeNextRuns(plan.changes, this.time.now())];
+    const lines = sentences.map(({ subject, text }) => `${subject}: ${text}\n`);
     // Unlike the web interface, the command line does not advise `tri up` for new volumes.
     const cautions = plan.cautions.filter((text) => !text.startsWith("New volumes"));
     return { code: 0, stdout: lines.join(""), stderr: cautions.join("\n") };

@@ -69,14 +69,14 @@ const RESTARTS: Readonly<Record<Role, readonly (string | undefined)[]>> = {
   server: [undefined, "no", "always", "unless-stopped", "on-failure"],
   worker: [undefined, "always", "unless-stopped", "on-failure"],
   task: [undefined, "no"],
-  job: [undefined, "no"],
+  job: [undefined, "no", "unless-stopped", "on-failure"],
 };
 
 const FLAWS: Readonly<Record<Role, readonly Flaw[]>> = {
   server: ["missing", "exits", "hangs", "errors"],
   worker: ["missing", "exits"],
   task: ["missing", "exits"],
-  job: ["exits"],
+  job: ["exits", "hangs"],
 };
 
 const SCHEDULES = ["* * * * *", "* * * * *", "*/2 * * * *", "0 0 29 2 *"] as const;
@@ -184,6 +184,12 @@ const EDITS: Readonly<Record<string, Edit>> = {
     applies: ({ autoscale }) => autoscale !== undefined,
     change(service, { draw }) {
       service.autoscale = draw.range();
+    },
+  },
+  schedule: {
+    applies: ({ role }) => role === "job",
+    change(service, { draw }) {
+      service.schedule = draw.other(service.schedule!, SCHEDULES);
     },
   },
   volume: {

@@ -14,9 +14,7 @@ import {
   says,
   startedRuns,
 } from "./step.ts";
-import { SCHEDULES, type Service, addressesOf, fewestPods, imageOf, mostPods, namesOf } from "./versions.ts";
-
-export const MINUTE_MS = 60_000;
+import { MINUTE_MS, SCHEDULES, type Service, addressesOf, fewestPods, imageOf, mostPods, namesOf } from "./versions.ts";
 
 /** Returns the servers and workers of both versions, each with the number of pods that both need. */
 function lastingServices({ from, to }: Step): [string, number][] {

@@ -10,7 +10,16 @@ import {
   shownAddress,
   startedRuns,
 } from "./step.ts";
-import { type Service, type Version, addressesOf, environmentOf, imageOf, namesOf } from "./versions.ts";
+import {
+  MINUTE_MS,
+  SCHEDULES,
+  type Service,
+  type Version,
+  addressesOf,
+  environmentOf,
+  imageOf,
+  namesOf,
+} from "./versions.ts";
 
 interface Claim {
   readonly step: Evidence;
@@ -92,6 +101,15 @@ function movesFromAnother({ name, step, words }: Claim): boolean {
   return addressesOf(step.to).get(address) === name && (addressesOf(step.from).get(address) ?? name) !== name;
 }
 
+/** Whether a time is the next one of a schedule. The rule for jobs checks that the run takes place. */
+function isNextRun({ next, step, words: [day, time] }: Claim): boolean {
+  const isDue = SCHEDULES[next!.schedule!];
+  const announced = Date.parse(`${day}T${time}Z`) / MINUTE_MS;
+  const following = [1, 2].map((minutes) => Math.floor(step.endedAt / MINUTE_MS) + minutes);
+  const skipsOne = following.some((minute) => minute < announced && isDue(minute));
+  return isDue(announced) && announced * MINUTE_MS > step.startedAt && !skipsOne;
+}
+
 const hasVolume = (version: Version, subject: string): boolean =>
   Object.values(version).some(({ volume }) => `volume ${volume}` === subject);
 
@@ -110,6 +128,7 @@ const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   [/^(port \d+|\S+\/) moves with downtime, because .+$/, movesFromAnother],
   [/^runs again$/, runsOnceAndFirst],
   [/^changes from its next run on$/, ({ next }) => next?.role === "job"],
+  [/^next run (\S+) (\S+) UTC(?:; a run of the old version that has not ended by then is stopped)?$/, isNextRun],
   [/^new, image ([^,]+)(?:, ports (\S+))?$/, isNew],
   [/^to be removed$/, ({ next, old }) => old !== undefined && next === undefined],
   [/^new$/, isNewObject],

@@ -2,9 +2,9 @@
 import { must } from "../../../guarantees/violation.ts";
 import type { Pair } from "./edits.ts";
 import type { Ledger } from "./ledger.ts";
-import { MINUTE_MS, violationsOf } from "./oracle.ts";
+import { violationsOf } from "./oracle.ts";
 import { type Sentence, type Step, appliedBy } from "./step.ts";
-import { type Version, addressesOf, composeFile, namesOf } from "./versions.ts";
+import { MINUTE_MS, type Version, addressesOf, composeFile, namesOf } from "./versions.ts";
 
 export interface Output {
   readonly code: number;
@@ -49,6 +49,8 @@ function sentencesOf({ stdout }: Output): Sentence[] {
   });
 }
 
+const changesOf = ({ plan }: Step): Sentence[] => plan.filter(({ text }) => !text.startsWith("next run"));
+
 function outcomeOf({ code, stdout, stderr }: Output): Step["outcome"] {
   if (code === 0) return "released";
   return /was rolled back to revision|nothing was applied/.test(stdout + stderr) ? "undone" : "stays";
@@ -77,12 +79,12 @@ export class User {
     await this.awaitJobs();
     await this.typeFixes();
     const isRepeated = this.applied === corrected;
-    const { plan } = await this.up(corrected);
-    must(!isRepeated || plan.length === 0, `violated "an applied file is unchanged": ${JSON.stringify(plan)}`);
+    const changes = changesOf(await this.up(corrected));
+    must(!isRepeated || changes.length === 0, `violated "an applied file is unchanged": ${JSON.stringify(changes)}`);
     if (second !== corrected) await this.awaitJobs();
     // The first version would lack a volume that a fix has deleted.
     const hasDeleted = this.steps.some(({ command }) => command.includes("--volumes"));
-    if (!hasDeleted && this.steps[1]!.plan.length > 0)
+    if (!hasDeleted && changesOf(this.steps[1]!).length > 0)
       await this.rollBack([this.terminal.project, "--to-revision", "1"]);
   }
 

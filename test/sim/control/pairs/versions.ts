@@ -29,11 +29,13 @@ export interface Service {
 /** The services of a project, by name. */
 export type Version = Record<string, Service>;
 
+export const MINUTE_MS = 60_000;
+
 /** Whether a schedule has a run in a minute, counted from 1970. The oracle does not use the product's parser. */
 export const SCHEDULES = {
   "* * * * *": (): boolean => true,
   "*/2 * * * *": (minute: number): boolean => minute % 2 === 0,
-  "0 0 29 2 *": (minute: number): boolean => new Date(minute * 60_000).toISOString().includes("-02-29T00:00"),
+  "0 0 29 2 *": (minute: number): boolean => new Date(minute * MINUTE_MS).toISOString().includes("-02-29T00:00"),
 };
 
 /** The built-in image, which has busybox and the tags 1 and 2. */
