@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { NAME_LABEL } from "@trireme/contracts";
+import { NAME_LABEL, NGINX_PREFIX } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { conflicts } from "./deletions.ts";
 
@@ -14,8 +14,11 @@ describe("the deletions that follow a release", () => {
       spec: { template: { spec: { containers, volumes } } },
     } as KubeObject;
   };
-  const service = (name: string, type: string): KubeObject =>
-    ({ apiVersion: "v1", kind: "Service", metadata: { name }, spec: { type } }) as KubeObject;
+  const service = (name: string, type: string, port = 80): KubeObject =>
+    ({ apiVersion: "v1", kind: "Service", metadata: { name }, spec: { type, ports: [{ port }] } }) as KubeObject;
+  const ingress = (host: string, annotations = {}): KubeObject =>
+    ({ kind: "Ingress", metadata: { name: host, annotations }, spec: { rules: [{ host }] } }) as KubeObject;
+  const restricted = { [`${NGINX_PREFIX}whitelist-source-range`]: "10.0.0.0/8" };
   const policy = (name: string) => ({ kind: "NetworkPolicy", metadata: { name, labels: { [NAME_LABEL]: name } } });
 
   it.each([
@@ -27,6 +30,12 @@ describe("the deletions that follow a release", () => {
     ["a Deployment that returns to a Job", workload("Deployment", "a"), workload("Job", "a"), false],
     ["a name", service("a", "ClusterIP"), service("b", "LoadBalancer"), true],
     ["a published port", service("a", "LoadBalancer"), service("b", "LoadBalancer"), false],
+    ["another published port", service("a", "LoadBalancer"), service("b", "LoadBalancer", 81), true],
+    ["the port of the proxy", service("a", "LoadBalancer"), ingress("b.test"), false],
+    ["a port beside a host", service("a", "LoadBalancer", 81), ingress("b.test"), true],
+    ["a host", ingress("a.test"), ingress("a.test"), false],
+    ["another host", ingress("a.test"), ingress("b.test"), true],
+    ["an open host beside a restricted one", ingress("a.test"), ingress("b.test", restricted), false],
     ["the policy of another service", policy("a"), policy("b"), true],
     ["a policy that is replaced", policy("a"), policy("a"), false],
   ])("%s", (_, leaving, arriving, isLate) => expect(conflicts(leaving, arriving)).toBe(!isLate));

@@ -1,6 +1,7 @@
 /** What a release deletes, and when. */
 import {
   type Deployment,
+  type Ingress,
   type KubeObject,
   type PodSpec,
   type ProjectSpec,
@@ -8,7 +9,7 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { type Member, type ProjectVersion, isConverted, orphansOf, usedBy } from "@trireme/compose";
-import { MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { INGRESS_BINDINGS, MOVE_STATE, VOLUME_ANNOTATIONS, hostsOf, restrictionsOf } from "@trireme/contracts";
 import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
 
 export const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
@@ -59,7 +60,7 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
   // A removed service keeps its NetworkPolicy until its pods have stopped.
   if (leaving.kind === "NetworkPolicy") return ownerOf(leaving) === undefined || ownerOf(leaving) === ownerOf(arriving);
   if (leaving.kind === "HorizontalPodAutoscaler") return true;
-  if (isEntrance(leaving)) return isEntrance(arriving) || usesNode(podSpecOf(arriving));
+  if (isEntrance(leaving)) return isEntrance(arriving) ? mayCollide(leaving, arriving) : usesNode(podSpecOf(arriving));
   const old = podSpecOf(leaving);
   const next = podSpecOf(arriving);
   if (old === undefined) return false;
@@ -79,6 +80,18 @@ export function isEntrance(object: KubeObject): boolean {
   if (object.kind !== "Service") return object.kind === "Ingress";
   const { type = "ClusterIP", externalIPs = [] } = (object as Service).spec;
   return type === "NodePort" || type === "LoadBalancer" || externalIPs.length > 0;
+}
+
+/** Whether two entrances need the same port or host, or the old one might lead around a restriction of the new one. */
+function mayCollide(leaving: KubeObject, arriving: KubeObject): boolean {
+  if (restrictionsOf(arriving.metadata.annotations).length > 0) return true;
+  const areHosts = leaving.kind === "Ingress" && arriving.kind === "Ingress";
+  const addressesOf = (object: KubeObject): (string | number)[] => {
+    if (object.kind === "Ingress")
+      return areHosts ? hostsOf(object as Ingress) : INGRESS_BINDINGS.map(({ port }) => port);
+    return ((object as Service).spec.ports ?? []).flatMap(({ nodePort, port }) => (nodePort ? [port, nodePort] : port));
+  };
+  return addressesOf(leaving).some((address) => addressesOf(arriving).includes(address));
 }
 
 export function usesNode(pod: PodSpec | undefined): boolean {

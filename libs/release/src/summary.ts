@@ -33,7 +33,7 @@ import {
   standbyCountOf,
   withoutMembers,
 } from "@trireme/contracts";
-import { startsFirst, usesNode, writtenBy } from "./deletions.ts";
+import { conflicts, startsFirst, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
 import { resumePatch, watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
@@ -87,10 +87,8 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
     const next = stateOf(name, after);
     if (name === "" || (old ?? next) === undefined) return [];
     groups.delete(name);
-    return withInterruptions(name, compareService(old, next, own), interrupted).map((one) => ({
-      subject: name,
-      ...one,
-    }));
+    const lines = [...compareService(old, next, own), ...(old && !next ? earlyStop(old, changes) : [])];
+    return withInterruptions(name, lines, interrupted).map((one) => ({ subject: name, ...one }));
   });
   const others = [...groups.values()].flat().flatMap((change) => {
     const { object, result } = change;
@@ -101,6 +99,18 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
     return [{ subject: nameInFile(object), text: RESULTS[result] + detail }];
   });
   return [...services, ...others];
+}
+
+/** Announces that a removed service does not serve until the release has succeeded, as after a rename with a volume. */
+function earlyStop({ workload }: State, changes: readonly ObjectChange[]): Line[] {
+  const arriving = changes.flatMap(({ after, result }) => (result === "unchanged" ? [] : (after ?? [])));
+  const successor = arriving.find((one) => conflicts(workload, one));
+  if (successor === undefined || workload.apiVersion !== "apps/v1") return [];
+  return [
+    {
+      text: `stops before ${successor.metadata.labels?.[NAME_LABEL] ?? successor.metadata.name} starts, with downtime`,
+    },
+  ];
 }
 
 /** Names the addresses that a service gets with downtime, and withdraws the promise of both services that are involved. */

@@ -76,6 +76,11 @@ function stopsFirst({ name, step }: Claim): boolean {
   return earlierRuns(step, name).every(({ endedAt }) => endedAt <= firstStart);
 }
 
+function stopsBeforeSuccessor({ name, next, step, words: [successor] }: Claim): boolean {
+  const firstStart = Math.min(...startedRuns(step, successor!).map(({ startedAt }) => startedAt));
+  return next === undefined && earlierRuns(step, name).every(({ endedAt }) => endedAt <= firstStart);
+}
+
 /** Whether a task has run once, and has ended before a new version of a server started. */
 function runsOnceAndFirst({ name, next, step }: Claim): boolean {
   const runs = startedRuns(step, name);
@@ -131,6 +136,7 @@ const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   [/^next run (\S+) (\S+) UTC(?:; a run of the old version that has not ended by then is stopped)?$/, isNextRun],
   [/^new, image ([^,]+)(?:, ports (\S+))?$/, isNew],
   [/^to be removed$/, ({ next, old }) => old !== undefined && next === undefined],
+  [/^stops before (\S+) starts, with downtime$/, stopsBeforeSuccessor],
   [/^new$/, isNewObject],
   [/^removed, with its data$/, ({ name, step }) => !hasVolume(step.to, name) && step.command.includes("--volumes")],
   [/^environment (\w+) (added|changed|removed)$/, isVariableChanged],

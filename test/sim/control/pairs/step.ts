@@ -43,7 +43,7 @@ export function returnsWithDowntime(step: Step, service: string): boolean {
 }
 
 export const announcesDowntime = (step: Step, service: string): boolean =>
-  says(step, service, /^restarts, with downtime/) || returnsWithDowntime(step, service);
+  says(step, service, /^(?:restarts|stops before \S+ starts), with downtime/) || returnsWithDowntime(step, service);
 
 export const shownAddress = (address: string): string =>
   address.startsWith(":") ? `port ${address.slice(1)}` : `${address}/`;

@@ -196,3 +196,13 @@ it.each([
   const [old, changed] = [{ web }, next].map((services) => objectsOf(JSON.stringify({ services })));
   expect(linesOf(old!, changed!).filter((line) => line.includes("downtime"))).toEqual([sentence]);
 });
+
+it.each([
+  [[], []],
+  [["data:/data"], ["old: stops before next starts, with downtime"]],
+])("says of a renamed service with the volumes %j: %j", (volumes, sentences) => {
+  const [before, after] = ["old", "next"].map((name) =>
+    objectsOf(JSON.stringify({ services: { [name]: { ...at(80), volumes } }, volumes: { data: {} } })),
+  );
+  expect(linesOf(before!, after!).filter((line) => line.includes("downtime"))).toEqual(sentences);
+});
