@@ -22,7 +22,7 @@ it("a restore warns of the mounted folders that have committed files", async () 
   const folders = ["extensions", "uploads", "on-another-machine"].map((name) => `${dir}/${name}`);
   await confirmRestore({ spec: { volumes: [] }, consequence: "This replaces them.", warnings: [], folders }, true);
   expect(write.mock.calls.flat()).toEqual([
-    expect.stringContaining(`files that git tracks in ${dir}/extensions (hook/index.js and 1 more); \`git restore .\``),
+    `warning: the backup also replaces files that git tracks in ${dir}/extensions (hook/index.js and 1 more)\n`,
     "This replaces them.\n",
   ]);
 });

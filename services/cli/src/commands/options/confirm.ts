@@ -1,5 +1,6 @@
 import { createInterface } from "node:readline/promises";
 import type { RestorePlan } from "@trireme/operations";
+import { plainLine } from "../../shared/colour.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printNote, printable } from "../../kubectl/objects/output.ts";
 import { trackedFiles } from "../../projects/project/commit.ts";
@@ -35,6 +36,6 @@ async function trackedWarning(folder: string): Promise<string[]> {
   const [first, ...others] = await trackedFiles(folder);
   if (first === undefined) return [];
   const files = others.length === 0 ? first : `${first} and ${others.length} more`;
-  const remedy = "`git restore .` in that folder then brings back the committed files";
-  return [`warning: the backup also replaces files that git tracks in ${folder} (${files}); ${remedy}`];
+  // A pod may have written that repository, with hooks and file names of its choice. So no git command is advised.
+  return [plainLine(`warning: the backup also replaces files that git tracks in ${folder} (${files})`)];
 }
