@@ -19,7 +19,7 @@ import { type Scope, narrowed } from "../../kubectl/objects/scope.ts";
 import { removeProject, withoutVolumes } from "../../projects/project/remove.ts";
 import { readSource } from "../../projects/project/source.ts";
 import { collect, count } from "../options/cluster-option.ts";
-import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { type ScopeOptions, inScope, namespaceOf, withScope } from "../options/scope-options.ts";
 
 const CASCADES = { background: "Background", foreground: "Foreground", orphan: "Orphan" } as const;
 
@@ -67,7 +67,9 @@ export function deleteCommand(): Command {
       if ((file === undefined) === (words.length === 0)) {
         throw cliError("usage", "specify either objects, such as deployment/web, or -f FILE");
       }
-      const namespace = options.namespace ?? (file === undefined ? options.projectName : undefined);
+      const project = file === undefined ? options.projectName : undefined;
+      if (project !== undefined && options.namespace !== undefined) throw cliError("usage", "specify either -n or -p");
+      const namespace = project === undefined ? options.namespace : namespaceOf(project);
       return inScope({ ...options, namespace }, (scope) =>
         file === undefined ? deleteNamed(scope, words, options) : deleteFiles(scope, file, options),
       );

@@ -14,7 +14,7 @@ export function withScope(command: Command, { all = false, selector = false } = 
     const short = command.options.some((option) => option.short === "-p") || command.name() === "run" ? "" : "-p, ";
     command
       .option(`${short}--project-name <name>`, "same as -n")
-      .on("option:project-name", (name: string) => command.setOptionValue("namespace", dnsLabel(flagValue(name))));
+      .on("option:project-name", (name: string) => command.setOptionValue("namespace", namespaceOf(name)));
   }
   if (all) command.option("-A, --all-namespaces", "in all namespaces");
   if (selector) command.option("-l, --selector <labels>", "only objects with these labels, e.g. app=hello", flagValue);
@@ -26,9 +26,12 @@ export function inScope<T>(options: ScopeOptions, work: (scope: Scope) => Promis
   return withClient(options, (access) => work(createScope(access, options)));
 }
 
+/** Returns the namespace of the project that `-p` names. */
+export const namespaceOf = (projectName: string): string => dnsLabel(flagValue(projectName));
+
 /** Accepts `-n=shop` as kubectl does. Rejects empty values, so that an unset shell variable does not select all objects. */
 function flagValue(text: string): string {
   const value = text.replace(/^=/, "").trim();
-  if (value === "") throw cliError("usage", "the values of -n and -l must not be empty");
+  if (value === "") throw cliError("usage", "the values of -n, -p and -l must not be empty");
   return value;
 }
