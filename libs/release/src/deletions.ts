@@ -91,7 +91,8 @@ function mayCollide(leaving: KubeObject, arriving: KubeObject): boolean {
       return areHosts ? hostsOf(object as Ingress) : INGRESS_BINDINGS.map(({ port }) => port);
     return ((object as Service).spec.ports ?? []).flatMap(({ nodePort, port }) => (nodePort ? [port, nodePort] : port));
   };
-  return addressesOf(leaving).some((address) => addressesOf(arriving).includes(address));
+  const wanted = new Set(addressesOf(arriving));
+  return addressesOf(leaving).some((address) => wanted.has(address));
 }
 
 export function usesNode(pod: PodSpec | undefined): boolean {

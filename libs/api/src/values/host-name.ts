@@ -1,5 +1,5 @@
-/** A name without the ASCII characters that delimit the parts of a URL. */
-const PLAIN_NAME = /^(?:[\w.-]|\P{ASCII})+$/u;
+/** A name without the ASCII characters that delimit the parts of a URL. It is short, as Punycode takes quadratic time. */
+const PLAIN_NAME = /^(?:[\w.-]|\P{ASCII}){1,254}$/u;
 
 /**
  * Returns a host name or a wildcard as the ingress proxy matches it: in lower case, without a trailing dot, and with
