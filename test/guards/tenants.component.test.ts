@@ -47,7 +47,8 @@ async function loopbackPorts(): Promise<number[]> {
 }
 
 it("keeps the ports of an administrator, and adds others on loopback only with a grant", async () => {
-  const ports = "ports: [127.0.0.1:5001:80, 5002:80";
+  // A new port of a service with pods would wait until they have passed.
+  const ports = "scale: 0, ports: [127.0.0.1:5001:80, 5002:80";
   await apply(`${ports}]`);
   expect(await addUser()).toContain("127.0.0.1:5001/TCP, 5002/TCP, 127.0.0.1:5002/TCP");
   await expect(apply(`${ports}, 5003:80]`)).rejects.toThrow("no grant for 5003/TCP");

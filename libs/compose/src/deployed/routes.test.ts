@@ -62,6 +62,15 @@ function routesAfter(...files: Services[]): string[] {
 const at = (host: string | string[], port: number, keys = {}) => ({ "x-trireme": { host, port, ...keys } });
 const WEB = { web: at("a.test", 8080) };
 const LOCKED = { password: "LOGIN" };
+const admitting = (host: string, range: string) => ({
+  labels: {
+    "traefik.enable": "true",
+    "traefik.http.routers.web.rule": `Host(\`${host}\`)`,
+    "traefik.http.routers.web.middlewares": "office",
+    "traefik.http.middlewares.office.ipallowlist.sourcerange": range,
+    "traefik.http.services.web.loadbalancer.server.port": "80",
+  },
+});
 const published = (...ports: string[]) => ({ web: { ports } });
 
 it.each<[string, Services[], string[]]>([
@@ -106,6 +115,22 @@ it.each<[string, Services, Services]>([
   ["the target of a port that the pods record themselves", published("8080:80"), published("8080:81")],
   ["a new password", WEB, { web: at("a.test", 3000, LOCKED) }],
   ["a restricted host in place of an open one", WEB, { web: at("b.test", 3000, LOCKED) }],
+  [
+    "a password that moves from a host to one of its paths",
+    { web: at("a.test", 80, LOCKED) },
+    { web: at("a.test", 80), admin: at("a.test/admin", 80, LOCKED) },
+  ],
+  [
+    "a narrower allow list beside another host",
+    { web: admitting("a.test", "10.0.0.0/8") },
+    { web: admitting("b.test", "10.1.0.0/16") },
+  ],
+  ["a public port that moves to loopback", published("8080:80"), published("127.0.0.1:8080:80")],
+  [
+    "a restricted host in place of a public port",
+    published("8080:80"),
+    { web: { ...at("a.test", 80, LOCKED), ports: ["9090:81"] } },
+  ],
 ])("nothing waits for %s", (_, before, after) => {
   expect(applied(before, after).deferred).toEqual([]);
 });

@@ -15,9 +15,11 @@ import {
 import {
   DEPENDS_ON,
   HOST_IP,
+  isRestriction,
   keptPortKey,
   openings,
   parseDependencies,
+  parseIngressOptions,
   restrictionsOf,
   targetPortOf,
   templateHashOf,
@@ -106,12 +108,32 @@ const usesPort = (route: Route, { name, port }: ServicePort): boolean => route.p
 const portOf = ({ desired }: Routing, route: Route): ServicePort | undefined =>
   serviceIn(desired, route.service)?.spec.ports?.find((one) => usesPort(route, one));
 
-/** Whether a present route would let requests reach the new pods without a restriction that the new version has. */
-function addsRestriction({ after, before, added, goneFrom }: Routing): boolean {
+/** Returns a text that is the same for two holders if they admit the same visitors. It is empty if they admit all. */
+function audienceOf({ metadata: { annotations = {} } }: KubeObject): string {
+  const { [HOST_IP]: address = "0.0.0.0" } = annotations;
+  const restrictions = Object.entries(annotations).filter(([key, text]) => isRestriction(key, text));
+  return [...(address === "0.0.0.0" ? [] : [address]), ...restrictions.map(String).toSorted()].join("\n");
+}
+
+/**
+ * Whether the release changes who may reach an address or a service. No route then waits, because a present one would
+ * lead visitors whom the new version excludes to its pods.
+ */
+function changesAudience({ after, before, next, present }: Routing): boolean {
   if (openings(after.filter(isIngress), before.filter(isIngress)).length > 0) return true;
-  const kindsOf = ({ holder }: Route) => restrictionsOf(holder.metadata.annotations);
-  return added.some((route) =>
-    kindsOf(route).some((kind) => goneFrom.get(route.service)?.some((old) => !kindsOf(old).includes(kind))),
+  const audiences = new Map([...before, ...after].map((one) => [one, audienceOf(one)]));
+  const audiencesOf = (routes: readonly Route[]) => new Set(routes.map(({ holder }) => audiences.get(holder)));
+  const differsBy = (groupOf: (route: Route) => string | undefined): boolean => {
+    const old = Map.groupBy(present, groupOf);
+    return [...Map.groupBy(next, groupOf)].some(([key, routes]) => {
+      const earlier = old.get(key) ?? routes;
+      const all = audiencesOf([...earlier, ...routes]);
+      return audiencesOf(earlier).size < all.size || audiencesOf(routes).size < all.size;
+    });
+  };
+  return (
+    differsBy(({ address }) => address) ||
+    differsBy(({ holder, service }) => (isIngress(holder) ? service : ownerOf(holder)))
   );
 }
 
@@ -223,6 +245,17 @@ function withPublishedRules(policy: NetworkPolicy, live: NetworkPolicy): Network
   return ingress && kept.length > 0 ? { ...policy, spec: { ...policy.spec, ingress: [...ingress, ...kept] } } : policy;
 }
 
+/**
+ * Returns all that decides which requests an object gets. Any change to it waits with the others, since a mix of two
+ * versions could open a path that both of them restrict.
+ */
+function matchingOf(object: KubeObject | undefined): unknown[] {
+  const keys = object ? routesOf(object).map(keyOf).toSorted() : [];
+  if (object === undefined || !isIngress(object) || keys.length === 0) return keys;
+  const pathTypes = object.spec.rules?.flatMap(({ http }) => http?.paths.map(({ pathType }) => pathType) ?? []);
+  return [keys, pathTypes, parseIngressOptions(object.metadata.annotations).options];
+}
+
 export interface Transition {
   /** The members of the project now, and after the release. */
   readonly before: readonly KubeObject[];
@@ -239,8 +272,9 @@ export function interimForms({ after, before, pods }: Transition): Map<string, K
   const { hosts = [], ports = [] } = Object.groupBy([...routing.added, ...routing.moved], ({ holder }) =>
     isIngress(holder) ? "hosts" : "ports",
   );
-  const keepsHosts = concernsVisitors(routing, hosts, pods) && !addsRestriction(routing);
-  const keepsPorts = concernsVisitors(routing, ports, pods);
+  const mayWait = (routes: readonly Route[]) => concernsVisitors(routing, routes, pods) && !changesAudience(routing);
+  const keepsHosts = mayWait(hosts);
+  const keepsPorts = mayWait(ports);
   const forms = new Map<string, KubeObject | undefined>();
   for (const workload of keepsHosts ? waitingWorkloads(routing) : []) forms.set(idOf(workload), undefined);
   for (const { holder } of routing.present.filter((one) => !routing.desired.has(idOf(one.holder))))
@@ -250,9 +284,8 @@ export function interimForms({ after, before, pods }: Transition): Map<string, K
   for (const object of applied.filter((one) => isIngress(one) || one.kind === "Service")) {
     const live = routing.live.get(idOf(object));
     const keeps = isPublishing(object) ? keepsPorts : keepsHosts;
-    const keysOf = (one: KubeObject | undefined): string[] => (one ? routesOf(one).map(keyOf).toSorted() : []);
     if (live === undefined || isIngress(object)) {
-      if (keeps && !jsonEqual(keysOf(live), keysOf(object))) forms.set(idOf(object), undefined);
+      if (keeps && !jsonEqual(matchingOf(live), matchingOf(object))) forms.set(idOf(object), undefined);
       continue;
     }
     const service = object as Service;
@@ -282,7 +315,7 @@ export interface Interruption {
 export function interruptions(before: readonly KubeObject[], after: readonly KubeObject[]): Interruption[] {
   const routing = compare(before, after);
   const { heirOf, moved } = routing;
-  const isImmediate = moved.length > 0 && addsRestriction(routing);
+  const isImmediate = moved.length > 0 && changesAudience(routing);
   const waiting = waitingWorkloads(routing).map(({ metadata }) => metadata.name);
   const stranded = new Set(strandedRoutes(routing));
   return moved.flatMap((route) => {
@@ -294,7 +327,7 @@ export function interruptions(before: readonly KubeObject[], after: readonly Kub
       text: `${address} moves with downtime, because ${why}`,
     });
     if (!isIngress(holder)) return line(`${from} must release it first`);
-    if (isImmediate) return line("routes change at once if a password or an allow list is added");
+    if (isImmediate) return line("routes change at once if a release changes who may reach them");
     return stranded.has(route) && !waiting.includes(from ?? "") ? line(`${from} no longer has port ${port}`) : [];
   });
 }

@@ -183,7 +183,7 @@ it.each([
     { web: exposing(3000), front: { ...at(80), depends_on: ["web"] } },
   ],
   [
-    "web: a.test/ moves with downtime, because routes change at once if a password or an allow list is added",
+    "web: a.test/ moves with downtime, because routes change at once if a release changes who may reach them",
     at(8080),
     { web: at(3000, { password: "LOGIN" }) },
   ],
