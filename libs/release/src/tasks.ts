@@ -107,7 +107,9 @@ function unchangedTasks(base: Revision | undefined, version: ProjectVersion, mem
   const newClaims = members.filter((one) => isClaim(one) && Date.parse(one.metadata.creationTimestamp ?? "") > endedAt);
   return base.completedTasks.filter((name) => {
     const spec = specIn(stored, name);
-    if (spec === undefined || !jsonEqual(spec, specIn(base.version, name))) return false;
+    // The strategy of a Deployment does not change what it runs.
+    const earlier = { ...specIn(base.version, name), strategy: null };
+    if (spec === undefined || !jsonEqual({ ...spec, strategy: null }, earlier)) return false;
     return !newClaims.some(({ metadata }) => claimsOf(spec.template.spec).includes(metadata.name));
   });
 }

@@ -2,7 +2,7 @@
  * The states of a release, and all transitions between them. A state is a kind and a step, such as `Update.Verify`.
  *
  * ```text
- * each kind    Plan ─┬─> Clear ─> Apply ─> Verify ─> Prune ─> Succeeded, or RolledBack
+ * the steps    Plan ─┬─> Clear ─> Apply ─> Verify ─> Prune ─> Succeeded, or RolledBack
  *                    │     ^                 │
  *                    │     └──── Replan <────┤  once the tasks have completed
  *                    │            ^  ^       │
@@ -11,6 +11,8 @@
  *
  * the kinds    Update or Rollback ──fails──> AutomaticRollback ──fails, and has broken more──> Reinstatement
  * ```
+ *
+ * The picture shows the longest way to a good version. The table also has the steps that a kind skips, and the failures.
  */
 import type { ProjectRelease } from "@trireme/api";
 

@@ -96,9 +96,10 @@ function objectConflict(object: KubeObject, port: BoundPort, others: readonly Ku
   const holder = holderOf(port);
   if (holder === undefined) return undefined;
   const { labels = {}, namespace } = holder.metadata;
-  const owner = isFromComposeFile(holder)
-    ? `${labels[NAME_LABEL]} of the project ${namespace}`
-    : `${holder.kind} ${keyOf(holder)}`;
+  const owner =
+    labels[NAME_LABEL] && isFromComposeFile(holder)
+      ? `${labels[NAME_LABEL]} of the project ${namespace}`
+      : `${holder.kind} ${keyOf(holder)}`;
   const message = `port ${formatBoundPort(port)} is already published by ${owner}`;
   if (isIngress) {
     return { message: `a host name needs ports 80 and 443, but ${message}`, fix: "move that service to another port" };

@@ -215,7 +215,9 @@ export function decidePlan(planned: Planned): Decision {
   // The data may have been restored since the tasks of a newer revision ran.
   const isForward =
     isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
-  const dueTasks = [...new Set([...due, ...(isForward ? omitted : [])])];
+  // By the switch, the workloads of the omitted tasks are gone, so this plan cannot tell which of them are due.
+  const stillDue = release.hasSwitched ? (project.status?.dueTasks ?? []) : [];
+  const dueTasks = [...new Set([...due, ...stillDue, ...(isForward ? omitted : [])])];
   return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
 

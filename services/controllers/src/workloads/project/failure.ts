@@ -67,12 +67,16 @@ export function fail(
   failing: Failing,
   found: readonly ProjectProblem[],
   change: ProjectStatus = {},
-  { serving, ...seen }: Aftermath = { working: [], others: [], tasks: [], serving: [] },
+  aftermath?: Aftermath,
 ): Decision {
   const { project, release } = failing;
+  const { serving, ...seen } = aftermath ?? { working: [], others: [], tasks: [], serving: [] };
   const { source } = release;
   const revisions = withOutcome(project.status?.revisions, "failed", failing);
   const failed = { ...change, revisions, problems: withProblems(project, found) };
+  // Only a verdict on its pods undoes a version whose pods have passed. They may have migrated the data.
+  if (release.hasSwitched && aftermath === undefined)
+    return { status: leaveInPlace(failing, "nothing was rolled back, because the new pods have passed", failed) };
   if (rollsBack(failing) || (seen.tasks.length === 0 && undoesRollback(failing, change))) {
     const left = { ...seen, source, revision: revisions.at(-1)!.revision };
     // The old version may pass its check on migrated data, and still fail its visitors.

@@ -9,6 +9,7 @@ import {
   READY,
   checkpoint,
   deleted,
+  job,
   live,
   member,
   ofService,
@@ -67,6 +68,16 @@ it.each([
   expect(result(decision)).toBe(expected);
 });
 
+it("rolls back after a migration, since a service whose route waits has no visitors yet", () => {
+  const workloads = [job("migrate", true), workload("front"), { ...workload("web"), status: {} }];
+  const stamps = Object.fromEntries(workloads.map((one) => [idOf(one), stamp(one)]));
+  const state = releasing([...OBJECTS, workloads[0]!], { ...WAITING, changed: ["migrate", "front", "web"], stamps });
+  const members = [...workloads, service("web"), service("front"), ingress("web")];
+  const observed = { live: live(members, pod("front"), pod("web", BROKEN)), visits: [], logs: new Map() };
+  const decision = decideVerify({ ...state, ...observed, tracked: [] });
+  expect(checkpoint(decision)).toMatchObject({ step: "Return", remains: { tasks: ["migrate"] } });
+});
+
 it("deletes the old route after the new one is applied, and waits for the proxies", () => {
   const state = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true });
   const attempts = attemptsOf(dueRoutes(state, MEMBERS));
@@ -76,15 +87,15 @@ it("deletes the old route after the new one is applied, and waits for the proxie
   expect([after(1000, []), after(6000, []), after(121_000, MEMBERS)].map(result)).toEqual([
     "",
     "Replan",
-    "Return failed",
+    "Failed failed",
   ]);
 });
 
-it("keeps the old route if the new one is rejected", () => {
+it("keeps the old route and the pods that have passed if the new route is rejected", () => {
   const state = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true });
   const attempts: Attempt[] = [{ object: ingress("front"), result: "rejected", message: "no" }];
   const decision = decideSwitch({ ...state, attempts, members: MEMBERS });
-  expect([result(decision), deleted(decision)]).toEqual(["Return failed", []]);
+  expect([result(decision), deleted(decision)]).toEqual(["Failed failed", []]);
 });
 
 it("stores the switch so that a leader of 0.5.0 plans again", () => {

@@ -27,7 +27,8 @@ export function decideSwitch(switched: Attempted & { readonly members: readonly 
   if (isRetried(switched)) return { recheckMs: RETRY_MS };
   if (rejections(switched).length > 0) return fail(switched, rejections(switched));
   const leaving = removedMembers(switched, members).filter((one) => isSwitched(one) && deferred.includes(idOf(one)));
-  const deletions = pending(leaving);
+  // A restricted path goes last, since the open route of its host would otherwise serve it for a moment.
+  const deletions = pending(inSwitchOrder(leaving, []).toReversed());
   if (deletions.length > 0)
     return stepMs > UNAVAILABLE_MS + REFUSED_MS
       ? fail(switched, deletions.map(notDeleted))

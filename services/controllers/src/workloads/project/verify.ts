@@ -232,12 +232,15 @@ function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly 
   };
 }
 
+const deferredBackends = ({ release, version }: Probed): string[] =>
+  backendsOf(version.objects.filter((one) => release.deferred?.includes(idOf(one))));
+
 /** Returns the changed services and the targets of the deferred routes, once all of them have passed. */
 function passedForSwitch(probed: Probed, tracked: readonly Tracked[]): Tracked[] | undefined {
   const { changed, deferred, held } = probed.release;
   if (!deferred?.length || held?.length || unprovenObjects(probed, tracked).length > 0) return undefined;
   const { objects } = probed.version;
-  const backends = backendsOf(objects.filter((one) => deferred.includes(idOf(one))));
+  const backends = deferredBackends(probed);
   const sites = releaseSites(objects).filter(
     ({ service }) => backends.includes(service) || deferred.includes(`Service/${service}`),
   );
@@ -336,7 +339,9 @@ function aftermath(probed: Probed, tracked: readonly Tracked[]): Aftermath {
   const ready = tracked.filter(({ state }) => state.phase === "ready");
   const started = tracked.filter((one) => ready.includes(one) || isUnderObservation(one, probed.live));
   const working = started.filter(({ state, workload }) => workload.kind !== "Job" && !isCompleted(state));
-  const sites = sitesIn(probed).filter(({ isInternal }) => !isInternal);
+  const routed = new Set(backendsOf(probed.live.members));
+  const unrouted = new Set(deferredBackends(probed).filter((name) => !routed.has(name)));
+  const sites = sitesIn(probed).filter(({ isInternal, service }) => !isInternal && !unrouted.has(service));
   const fronts = namesOf(working.filter(({ workload }) => servesAny(workload, sites)));
   const behindSites = new Set([...fronts, ...requirementsOf(fronts, version.objects)]);
   const serving = working.filter(({ state, workload }) => {
