@@ -126,7 +126,8 @@ describe.concurrent("a compose project", { timeout: 600_000 }, () => {
     write(file({ environment: ["A=1"] }), rest);
     await type("tri apply");
     expect(await type("tri undo --yes")).toContain("words-file returns to revision 1");
-    await type("tri ps -a; tri top; tri why; tri history; tri rollback --history; tri volume ls -p words-file");
+    for (const line of ["ps -a", "top", "why", "history", "rollback --history", "volume ls"])
+      await type(`tri ${line} -p words-file`);
     for (const line of [
       "restart migrate",
       "scale migrate=2",
