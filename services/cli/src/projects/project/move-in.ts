@@ -1,7 +1,6 @@
 /** The first release of a project that is running under Docker Compose. */
 import type { ApiClient } from "@trireme/client";
 import { serviceName } from "@trireme/compose";
-import { MOVE_STATE } from "@trireme/contracts";
 import type { Plan } from "@trireme/release";
 import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
@@ -25,7 +24,7 @@ import {
 import { type DockerContainer, readDocker } from "../volumes/docker.ts";
 import { checkStopped } from "../volumes/endpoints.ts";
 import { podSpecOf } from "../volumes/mounts.ts";
-import { annotate } from "../volumes/transfer.ts";
+import { markMove } from "../volumes/transfer.ts";
 import { type Fill, fillVolumes } from "./fill.ts";
 import { removeServices } from "./remove.ts";
 
@@ -84,7 +83,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
       checkStopped(namesOf(running), `the data of ${name}`);
     },
     async mark(state) {
-      for (const { claim } of fills) await annotate(claim, { [MOVE_STATE]: state });
+      for (const { claim } of fills) await markMove(claim, state, move.checkLock);
     },
     release: move.release,
     withdraw: () => removeServices(client, name, objects),

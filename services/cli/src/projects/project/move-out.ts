@@ -3,14 +3,7 @@ import { basename, join } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { type Project, isMovedMount, isWithin } from "@trireme/compose";
-import {
-  IMPORT_STAGING,
-  MOVE_STATE,
-  ORPHANED_VOLUME,
-  VOLUME_ANNOTATIONS,
-  isStopped,
-  withoutMembers,
-} from "@trireme/contracts";
+import { IMPORT_STAGING, ORPHANED_VOLUME, VOLUME_ANNOTATIONS, isStopped, withoutMembers } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import { listMembers, startStopped, stopWorkloads } from "@trireme/release";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
@@ -34,7 +27,7 @@ import {
 import { type Destination, checkStopped, dockerSource, noDocker, shownSource } from "../volumes/endpoints.ts";
 import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, stagedArchive } from "../volumes/import-scripts.ts";
 import { mountsOf, podSpecOf } from "../volumes/mounts.ts";
-import { annotate, checkUnused, copyEach, exportVolume } from "../volumes/transfer.ts";
+import { checkUnused, copyEach, exportVolume, markMove } from "../volumes/transfer.ts";
 import { removeServices } from "./remove.ts";
 import { listManagedSecrets } from "./secrets.ts";
 import { findMachine } from "./storage.ts";
@@ -141,7 +134,7 @@ async function copyStopped(
     // A release may have started the services again.
     for (const { claim } of copies) await checkUnused(claim);
     await copyEach(folders, ({ data }) => shell.run(data, `${SWITCH}\n${FINISH}`));
-    for (const { claim } of copies) await annotate(claim, { [MOVE_STATE]: "unconfirmed" });
+    for (const { claim } of copies) await markMove(claim, "unconfirmed", () => lock.check());
   } catch (thrown) {
     progress.note("warning: Docker's data may be incomplete; do not start Compose before an export has succeeded");
     await lock.check();

@@ -7,7 +7,7 @@ import { openDockerShell } from "../move/docker-shell.ts";
 import { lockMove } from "../move/lock.ts";
 import { docker, readDocker } from "../volumes/docker.ts";
 import { SWITCH } from "../volumes/import-scripts.ts";
-import { annotate, checkUnused, exportVolume, fillVolume } from "../volumes/transfer.ts";
+import { checkUnused, exportVolume, fillVolume, markMove } from "../volumes/transfer.ts";
 import { planFills } from "./fill.ts";
 import { moveIn } from "./move-in.ts";
 import { moveOut } from "./move-out.ts";
@@ -29,6 +29,7 @@ vi.mock("../volumes/docker.ts", async (original) => ({
 vi.mock("../volumes/transfer.ts", async (original) => ({
   ...(await original<object>()),
   annotate: vi.fn(),
+  markMove: vi.fn(),
   checkUnused: vi.fn(),
   exportVolume: vi.fn(async () => 0),
   fillVolume: vi.fn(),
@@ -127,7 +128,7 @@ it("names a container without a successor before it asks", async () => {
 it("leaves the volumes alone if another command has moved the project during the question", async () => {
   setContainer({ isRunning: true });
   await expect(enter(() => setContainer({}))).rejects.toThrow("no longer runs");
-  expect(annotate).not.toHaveBeenCalled();
+  expect(markMove).not.toHaveBeenCalled();
 });
 
 it("releases nothing if a container has started again during the copy", async () => {
@@ -183,7 +184,7 @@ it("replaces Docker's data only on request, and then marks the cluster's", async
   expect(hasSwitched()).toBe(false);
   await leave();
   expect(hasSwitched()).toBe(true);
-  expect(annotate).toHaveBeenCalledWith(expect.anything(), { [MOVE_STATE]: "unconfirmed" });
+  expect(markMove).toHaveBeenCalledWith(expect.anything(), "unconfirmed", expect.anything());
 });
 
 it("never replaces the project's folder, and fails for the lack of its data", async () => {

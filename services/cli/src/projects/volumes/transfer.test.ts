@@ -1,9 +1,10 @@
+import { TriremeError } from "@trireme/base";
 import { expect, it, vi } from "vitest";
 import { type RunScript, withCopyPod } from "./copy-pod.ts";
 import { readDocker } from "./docker.ts";
 import { dockerSource } from "./endpoints.ts";
 import { RECEIVE, SWITCH } from "./import-scripts.ts";
-import { fillVolume } from "./transfer.ts";
+import { fillVolume, markMove } from "./transfer.ts";
 
 vi.mock("./copy-pod.ts", () => ({ copyPod: vi.fn(), withCopyPod: vi.fn() }));
 vi.mock("./docker.ts", async (original) => ({ ...(await original<object>()), readDocker: vi.fn() }));
@@ -34,4 +35,24 @@ it("discards a copy from Docker whose container has started during the transfer"
   const scripts: string[] = [];
   await expect(fill(scripts, { startsMeanwhile: true })).rejects.toThrow("in use by a running Docker container: web");
   expect(scripts).not.toContain(SWITCH);
+});
+
+it("marks no claim for a command that was suspended after its check, and has lost the move meanwhile", async () => {
+  let resourceVersion = "1";
+  const written: object[] = [];
+  const claims = {
+    get: async () => ({ metadata: { resourceVersion } }),
+    async patch(_name: string, { body }: { body: { metadata: { resourceVersion?: string } } }) {
+      if ((body.metadata.resourceVersion ?? resourceVersion) !== resourceVersion)
+        throw new TriremeError("Conflict", "modified");
+      written.push(body);
+    },
+  };
+  const checkLock = async (): Promise<void> => {
+    if (resourceVersion !== "1") throw new TriremeError("Conflict", "taken over");
+    resourceVersion = "2";
+  };
+  const claim = { client: { resource: () => claims }, namespace: "shop", name: "data" };
+  await expect(markMove(claim as never, "copying", checkLock)).rejects.toThrow("taken over");
+  expect(written).toEqual([]);
 });

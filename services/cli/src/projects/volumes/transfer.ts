@@ -8,9 +8,16 @@ import {
   type Pod,
   isPodTerminal,
 } from "@trireme/api";
-import { reasonOf } from "@trireme/base";
+import { hasCode, pollUntil, reasonOf } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
-import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/contracts";
+import {
+  COPY_LABEL,
+  IMPORT_STAGING,
+  IMPORT_STATE,
+  MOVE_STATE,
+  type ReplaceRequest,
+  UPLOAD_FOR,
+} from "@trireme/contracts";
 import { awaitRequest, runRequest, submitRequest } from "@trireme/operations";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printable } from "../../kubectl/objects/output.ts";
@@ -182,6 +189,29 @@ export function placementOfBound(name: string): ReturnType<typeof placementOf> {
 export async function annotate(claim: ClaimRef, annotations: Readonly<Record<string, string | null>>): Promise<void> {
   const claims = claim.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim.namespace);
   await claims.patch(claim.name, { type: "merge", body: { metadata: { annotations } } });
+}
+
+/**
+ * Sets `MOVE_STATE` on a claim, unless `checkLock` throws. A command may be suspended between that check and its write,
+ * so the write holds only for the claim as it was before the check. A late mark would have newer data replaced.
+ */
+export async function markMove(claim: ClaimRef, state: string | null, checkLock: () => Promise<void>): Promise<void> {
+  const claims = claim.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim.namespace);
+  const attempt = async (): Promise<boolean> => {
+    const { resourceVersion } = (await claims.get(claim.name)).metadata;
+    await checkLock();
+    const body = { metadata: { resourceVersion, annotations: { [MOVE_STATE]: state } } };
+    try {
+      await claims.patch(claim.name, { type: "merge", body });
+      return true;
+    } catch (thrown) {
+      if (hasCode(thrown, "Conflict")) return false;
+      throw thrown;
+    }
+  };
+  // The timeout starts after the first attempt, so that a suspended command checks its lock once more.
+  if (await attempt()) return;
+  await pollUntil(attempt, { intervalMs: 100, timeoutMs: 30_000, message: `volume ${claim.name} keeps changing` });
 }
 
 /** Returns the pods that use a claim, except for those that copy it. */
