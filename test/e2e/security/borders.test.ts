@@ -88,8 +88,10 @@ it("rejects node addresses that could inject commands on other nodes", async () 
 it("serves a valid Service next to invalid ones, which get events", async () => {
   const { address: server } = now.servers[0]!;
   const { address: node } = now.nodes[0]!;
-  expect(await service("ipv6", { externalIPs: ["2001:db8::68"] })).toBe("");
-  expect(await service("twice", { externalIPs: ["192.0.2.68", "192.0.2.68"] })).toBe("");
+  // On port 80, these Services would keep the tests beside this one from releasing a host name.
+  const ports = [{ port: 6868 }];
+  expect(await service("ipv6", { externalIPs: ["2001:db8::68"], ports })).toBe("");
+  expect(await service("twice", { externalIPs: ["192.0.2.68", "192.0.2.68"], ports })).toBe("");
   const rejected: [object, string][] = [
     [{ externalIPs: ["127.0.0.1"] }, "may not be in the loopback range"],
     [{ externalIPs: ["10.96.0.1"] }, "may not be in the range of Services"],
@@ -98,8 +100,8 @@ it("serves a valid Service next to invalid ones, which get events", async () => 
     [{ externalIPs: [node], ports: [{ port: 53, protocol: "UDP" }] }, "reserved for the cluster itself"],
   ];
   for (const [spec, why] of rejected) expect(await service("rejected", spec)).toContain(why);
-  expect(await service("attacker", { externalIPs: ["192.0.2.68"] }, OTHER)).toContain(
-    'spec.externalIPs[0]: Invalid value: "192.0.2.68": TCP port 80 of this address is already allocated to a Service',
+  expect(await service("attacker", { externalIPs: ["192.0.2.68"], ports }, OTHER)).toContain(
+    'spec.externalIPs[0]: Invalid value: "192.0.2.68": TCP port 6868 of this address is already allocated to a Service',
   );
   const container = { name: "c", image: "trireme.local/hello:1", ports: [{ containerPort: 8080, hostPort: 53 }] };
   expect(await create("pods", "attacker", { spec: { containers: [container] } })).toContain(
