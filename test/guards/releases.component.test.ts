@@ -209,6 +209,16 @@ describe("after a good release", () => {
   });
 });
 
+it("a release that changes only a strategy counts no service as changed", async () => {
+  await up({ web: "v1" });
+  const members = new Members(client, name, new AbortController().signal);
+  const web = (await versionWith("v1")).objects.find(({ kind }) => kind === "Deployment") as Deployment;
+  const resultOf = async (change: object) =>
+    (await members.apply([{ ...web, spec: { ...web.spec, ...change } } as Deployment], { dryRun: true }))[0]!.result;
+  expect(await resultOf({ strategy: { rollingUpdate: { maxSurge: 3, maxUnavailable: 0 } } })).toBe("unchanged");
+  expect(await resultOf({ replicas: 3 })).toBe("changed");
+});
+
 it("a superseded request fails, gets no outcome, and deletes no service that the later one keeps", async () => {
   await up({ web: "v1", kept: "kept" });
   const { uid } = (await deployments().get("kept")).metadata;

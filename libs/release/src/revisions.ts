@@ -1,5 +1,6 @@
 import {
   type COMMIT_FIELDS,
+  type Deployment,
   type KubeObject,
   type Project,
   type ProjectRevision,
@@ -50,6 +51,13 @@ export function changedNames(a: ProjectVersion, b: ProjectVersion): string[] {
     (object) => ownerOf(object) ?? object.metadata.annotations?.[VERSION_OF] ?? object.metadata.name,
   );
   return [...new Set(names)].toSorted();
+}
+
+/** Returns an object without the strategy of a Deployment, which changes neither its pods nor what they run. */
+export function withoutStrategy(object: KubeObject): KubeObject {
+  if (object.kind !== "Deployment") return object;
+  const { strategy: _strategy, ...spec } = (object as Deployment).spec;
+  return { ...object, spec } as KubeObject;
 }
 
 /** Returns the key for the next version of a project, or undefined if it needs a new one. */

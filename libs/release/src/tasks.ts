@@ -14,7 +14,7 @@ import { type ProjectVersion, isFromManifest } from "@trireme/compose";
 import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
 import { isFinished } from "./overrides.ts";
-import { type Revision, lastGoodRevision, storedForm } from "./revisions.ts";
+import { type Revision, lastGoodRevision, storedForm, withoutStrategy } from "./revisions.ts";
 import { isRolledOut } from "./service-state.ts";
 
 /** Each revision in the status lists its completed tasks. Any further ones depend on their workloads alone. */
@@ -101,15 +101,14 @@ export function inheritedTasks(
 function unchangedTasks(base: Revision | undefined, version: ProjectVersion, members: readonly KubeObject[]): string[] {
   if (base?.completedTasks === undefined) return [];
   const specIn = ({ objects }: ProjectVersion, name: string) =>
-    (objects.find((one) => isRolledOut(one) && one.metadata.name === name) as Job | undefined)?.spec;
+    (objects.map(withoutStrategy).find((one) => isRolledOut(one) && one.metadata.name === name) as Job | undefined)
+      ?.spec;
   const stored = storedForm(version);
   const endedAt = Date.parse(base.time) + 1000 * (base.durationSeconds ?? 0);
   const newClaims = members.filter((one) => isClaim(one) && Date.parse(one.metadata.creationTimestamp ?? "") > endedAt);
   return base.completedTasks.filter((name) => {
     const spec = specIn(stored, name);
-    // The strategy of a Deployment does not change what it runs.
-    const earlier = { ...specIn(base.version, name), strategy: null };
-    if (spec === undefined || !jsonEqual({ ...spec, strategy: null }, earlier)) return false;
+    if (spec === undefined || !jsonEqual(spec, specIn(base.version, name))) return false;
     return !newClaims.some(({ metadata }) => claimsOf(spec.template.spec).includes(metadata.name));
   });
 }

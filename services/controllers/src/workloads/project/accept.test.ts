@@ -62,6 +62,12 @@ it("adds no revision for a repetition of the latest", () => {
   expect([2, 1].map((n) => accept({ history, source: source(n) }).status?.revisions?.at(-1)?.revision)).toEqual([2, 3]);
 });
 
+it("does not count a service as changed for its strategy", () => {
+  const good = { ...entry(1), version: version(web, workload("api")) };
+  const next = version(workload("web", {}, { strategy: { type: "Recreate" } }), updated("api"));
+  expect(checkpoint(accept({ good, version: next }))?.changed).toEqual(["api"]);
+});
+
 it("records which services run, which fail, and which a rollback would change", () => {
   const members = [web, workload("seed"), workload("crashed"), updated("retried")];
   const completed = { ...READY, containerStatuses: [{ ready: true, state: { terminated: { exitCode: 0 } } }] };

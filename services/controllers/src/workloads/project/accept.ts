@@ -32,6 +32,7 @@ import {
   serviceState,
   withObservation,
   withoutNulls,
+  withoutStrategy,
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
 import { distinctEndpoints, movedEndpoints } from "./endpoints.ts";
@@ -149,7 +150,8 @@ function withRequest(request: Request): ProjectRevision[] {
 export function decideAccept(request: Request): Decision {
   const { project, history, good, version, source, skipped, now } = request;
   const revisions = withRequest(request);
-  const differing = good === undefined ? serviceNames(version.objects) : changedNames(good.version, version);
+  const compared = (one: ProjectVersion): ProjectVersion => ({ ...one, objects: one.objects.map(withoutStrategy) });
+  const differing = good ? changedNames(compared(good.version), compared(version)) : serviceNames(version.objects);
   const workloads = selectedObjects(version.objects, skipped).filter(isRolledOut);
   const broken = leftBroken(request);
   const changed = workloads

@@ -27,6 +27,7 @@ import {
   resumePatch,
   startPatch,
   watchManagersOf,
+  withoutStrategy,
 } from "@trireme/release";
 import { NO_RESPONSE, sender, visitAll } from "../../shared/visits.ts";
 import type { Attempt } from "./apply.ts";
@@ -161,7 +162,8 @@ export class Members {
       const { after, rejection, result } = await send();
       if (rejection !== undefined) throw rejection;
       if (result === "replaced") return { object, before, result };
-      return { object, before, after: after!, result: result === "unchanged" ? result : "changed" };
+      const compared = changeOf(object, before && withoutStrategy(before), withoutStrategy(after!));
+      return { object, before, after: after!, result: compared.result === "unchanged" ? "unchanged" : "changed" };
     } catch (thrown) {
       if (hasCode(thrown, "Fenced") || this.signal.aborted) throw thrown;
       const result = hasCode(thrown, REJECTIONS) ? "rejected" : "unavailable";
