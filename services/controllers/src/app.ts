@@ -184,11 +184,12 @@ function cachesBehind({ collected, definitions }: Informers, revision: number): 
   return collected.filter(({ informer }) => informer !== definitions && informer.revision < revision);
 }
 
-function createControllers(
+/** Returns a controller for each reconciler. A failed assertion is logged, and its key is retried like any other. */
+export function createControllers(
   reconcilers: readonly ReconcilerSpec[],
   synced: Promise<void>,
   { system, onFenced }: ActorHost,
-  { clock, log, registry }: ControllersOptions,
+  { clock, log, registry }: Pick<ControllersOptions, "clock" | "log" | "registry">,
 ): readonly Controller[] {
   const report = (thrown: unknown, key: string): never => {
     if (hasCode(thrown, "Fenced")) onFenced();

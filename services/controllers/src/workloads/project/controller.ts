@@ -27,8 +27,8 @@ import { isGated } from "./endpoints.ts";
 import { Members } from "./members.ts";
 import { Observer } from "./observer.ts";
 import { mayRecover } from "./recovery.ts";
-import { currentStep } from "./release.ts";
-import { assertRules } from "./rules.ts";
+import { type Decision, currentStep } from "./release.ts";
+import { assertRules, decideViolation } from "./rules.ts";
 
 /** Indexes the pods with a closed readiness gate by namespace. */
 const GATED = "serves-gate";
@@ -117,8 +117,6 @@ export class ProjectController implements ReconcilerSpec {
       } catch (thrown) {
         if (life.signal.aborted) return;
         if (hasCode(thrown, "Fenced")) this.host.onFenced();
-        // The state is durable, so each leader that exited would fail in the same way, and end the controllers of all.
-        else if (thrown instanceof AssertionError) log.error("release step refused", { project: name, err: thrown });
         else if (!hasCode(thrown, "Conflict")) log.warn("release step failed", { project: name, err: thrown });
         self.send({ type: "failed" });
       }
@@ -135,10 +133,24 @@ export class ProjectController implements ReconcilerSpec {
     this.actors.set(name, { ref, life });
   }
 
-  private async act(members: Members, { project, decision }: Effect & { type: "act" }): Promise<Message> {
+  /** Returns the decision that is carried out. */
+  private checked(project: Project, decision: Decision): Decision {
+    try {
+      assertRules(project, decision);
+      return decision;
+    } catch (thrown) {
+      if (!(thrown instanceof AssertionError)) throw thrown;
+      // The state is durable, so each leader that exited would fail in the same way, and end the controllers of all.
+      this.context.log.error("release step refused", { project: project.metadata.name, err: thrown });
+      return decideViolation(project, this.context.clock.now(), thrown.message);
+    }
+  }
+
+  private async act(members: Members, effect: Effect & { type: "act" }): Promise<Message> {
     const { client, clock, events } = this.context;
+    const { project } = effect;
+    const decision = project === undefined ? effect.decision : this.checked(project, effect.decision);
     const { admitted = [], deletions = [], status } = decision;
-    if (project !== undefined) assertRules(project, decision);
     for (const { object, body } of decision.patches ?? []) await members.patch(object, body);
     for (const object of deletions) await members.delete(object);
     for (const pod of decision.abandoned ?? []) await members.abandon(pod);

@@ -3,7 +3,7 @@ import type { Ending } from "@trireme/release";
 import { expect, it } from "vitest";
 import { AUTOMATIC_ROLLBACK, type Change, entry, member, releasing, source } from "../../../testing/project-fixture.ts";
 import { advance, finish } from "./release.ts";
-import { assertRules } from "./rules.ts";
+import { assertRules, decideViolation } from "./rules.ts";
 
 const GOOD = { revisions: [entry(1, "good"), entry(2, "good")] };
 const RETURNED = { revisions: [entry(1, "good"), entry(2, "failed"), entry(1)] };
@@ -46,6 +46,13 @@ it.each<[string, ...Parameters<typeof move>]>([
   ["only if a part of it has worked", { ...AUTOMATIC_ROLLBACK, remains: left([]) }, REINSTATED],
 ])("asserts: %s", (rule, ...transition) => {
   expect(() => move(...transition)).toThrow(rule);
+});
+
+it("ends a release that has broken a rule, but leaves the status of one that has ended", () => {
+  const { status, ...others } = decideViolation(releasing([]).project, 0, "some rule");
+  expect(status).toMatchObject({ phase: "Failed", problems: [{ message: expect.stringContaining("some rule") }] });
+  expect(others).toEqual({});
+  expect(decideViolation(releasing([], { step: "Done" }).project, 0, "some rule")).toEqual({});
 });
 
 it("lets a new spec begin a release in any state", () => {

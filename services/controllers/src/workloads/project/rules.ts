@@ -13,7 +13,7 @@ import {
   releaseIn,
   stateName,
 } from "@trireme/release";
-import { type Decision, currentStep } from "./release.ts";
+import { type Decision, currentStep, finish, withProblems } from "./release.ts";
 
 /** Throws AssertionError if a decision breaks a rule. None of it may then be carried out. */
 export function assertRules(project: Project, { deletions = [], status }: Decision): void {
@@ -32,6 +32,20 @@ export function assertRules(project: Project, { deletions = [], status }: Decisi
   assert(to === from || nextStates(before).includes(to), `${from} has no transition to ${to}`);
   assertOutcome(project.status?.revisions ?? [], status.revisions ?? [], to);
   if (to !== from && after !== undefined && after.step !== "Done") assertEntry(project, before, after, status);
+}
+
+/** Replaces a decision that has broken a rule. It changes no member, and ends the request so that its client returns. */
+export function decideViolation(project: Project, now: number, rule: string): Decision {
+  if (currentStep(project) === "Done") return {};
+  const problem = {
+    id: "conflict",
+    message: `the next step would have broken a rule of releases (${rule})`,
+    fix: "repeat the command, and report this bug of Trireme with the output of `tri why`",
+  };
+  const problems = withProblems(project, [problem]);
+  return {
+    status: finish({ project, now, stepMs: 0 }, "Failed", "the release has stopped where it was", { problems }),
+  };
 }
 
 function stateIn(status: ProjectStatus, release: Release | undefined): ReleaseState {
