@@ -1,11 +1,12 @@
 import { PROJECTS, type Project, type ProjectRelease, decodeStrict } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { FIRST_STATES, type Release, type ReleaseState, nextStates, phaseOf } from "./states.ts";
+import { FIRST_STATES, type Release, type ReleaseState, UNSETTLED, nextStates, phaseOf } from "./states.ts";
 import { releaseIn, storedRelease } from "./stored.ts";
 
 function successors(state: ReleaseState): ReleaseState[] {
   const [kind, step] = state.split(".");
-  return step === undefined ? [] : nextStates({ kind, step } as Release);
+  const next = step === undefined ? [] : nextStates({ kind, step } as Release);
+  return UNSETTLED.some((one) => next.includes(one)) ? [...next, `${kind}.Done` as ReleaseState] : next;
 }
 
 /** Returns `state` and all states that can follow it without a new spec. */
@@ -28,9 +29,14 @@ describe("the table of transitions", () => {
     expect(states).toContain("Reinstatement.Plan");
   });
 
-  it("ends a reinstatement only as failed", () => {
+  it("lets only a version that has stayed recover, and no automatic rollback", () => {
+    const recovering = RUNNING.filter((state) => successors(state).includes("Recovered"));
+    expect(new Set(recovering)).toEqual(new Set(["Update.Done", "Rollback.Done", "Reinstatement.Done"]));
+  });
+
+  it("ends a reinstatement as failed, until it recovers", () => {
     const others = reachableFrom("Reinstatement.Plan").filter((state) => !state.startsWith("Reinstatement."));
-    expect(others).toEqual(["Failed"]);
+    expect(others).toEqual(["Failed", "Recovered"]);
   });
 
   it("deletes what has left a version only after its verdict", () => {

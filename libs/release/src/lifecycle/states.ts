@@ -12,6 +12,8 @@
  * the kinds    Update or Rollback ──fails──> AutomaticRollback ──fails, and has broken more──> Reinstatement
  * ```
  *
+ * A release that ends as `Failed` or `Interrupted` stays in the step `Done` of its kind. From there it may still recover.
+ *
  * The picture shows the longest way to a good version. The table also has the steps that a kind skips, and the failures.
  */
 import type { ProjectRelease } from "@trireme/api";
@@ -83,7 +85,13 @@ export type Ending = "Succeeded" | "RolledBack" | "Failed" | "Recovered" | "Inte
 
 export type ReleaseState = `${ReleaseKind}.${ReleaseStep}` | Ending | "Removing";
 
-/** A new spec ends any state, and leads to one of these. Only a spec that cannot be read fails the present release instead. */
+/** The endings that leave a release in the step `Done`. The others remove it from the status. */
+export const UNSETTLED: readonly Ending[] = ["Failed", "Interrupted"];
+
+/**
+ * A new spec ends any state, and leads to one of these. Only a spec that cannot be read fails the present release
+ * instead. A removal is no release: it repeats `Removing` until it is `Removed`.
+ */
 export const FIRST_STATES: readonly ReleaseState[] = [
   "Update.Plan",
   "Rollback.Plan",

@@ -16,6 +16,7 @@ import {
   type Ending,
   type Release,
   type ReleaseStep,
+  UNSETTLED,
   isRolledOut,
   phaseOf,
   releaseIn,
@@ -120,7 +121,7 @@ export function advance(moment: Moment, release: Release, change: ProjectStatus 
 export function finish(moment: Moment, phase: Ending, message: string, change: ProjectStatus = {}): ProjectStatus {
   const { rollbackRevision: _stale, ...before } = moment.project.status ?? {};
   const { release: _release, gatedServices, ...status } = { ...before, ...change };
-  const unsettled = phase === "Failed" || phase === "Interrupted" ? releaseIn(moment.project) : undefined;
+  const unsettled = UNSETTLED.includes(phase) ? releaseIn(moment.project) : undefined;
   const kept = unsettled && {
     release: storedRelease({ ...unsettled, step: "Done" }),
     ...(gatedServices && { gatedServices }),
