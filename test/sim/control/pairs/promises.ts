@@ -7,6 +7,7 @@ import {
   failedVisits,
   keptAddresses,
   returnsWithDowntime,
+  routedVersions,
   shownAddress,
   startedRuns,
 } from "./step.ts";
@@ -60,6 +61,12 @@ function isVariableChanged({ name, next, old, words: [variable, how] }: Claim): 
   return before !== after && how === (before === undefined ? "added" : after === undefined ? "removed" : "changed");
 }
 
+function isValueChanged({ name, next, old, step, words: [key, from, to] }: Claim): boolean {
+  const shown = (service: Service | undefined): string => (service && SHOWN[key!]!(service)) ?? "none";
+  const earlier = key === "hosts" || key === "ports" ? routedVersions(step) : [step.from];
+  return Boolean(old && next) && to === shown(next) && earlier.some((version) => from === shown(version[name]));
+}
+
 /** Whether a release has replaced each container of a service. A failed release may have left those that it needs. */
 function isReplaced({ name, step }: Claim): boolean {
   if (step.outcome !== "released" || step.steps.at(-2)?.outcome === "stays") return true;
@@ -103,7 +110,8 @@ function isNew(claim: Claim): boolean {
 
 function movesFromAnother({ name, step, words }: Claim): boolean {
   const address = [...addressesOf(step.to).keys()].find((one) => shownAddress(one) === words[0]) ?? "";
-  return addressesOf(step.to).get(address) === name && (addressesOf(step.from).get(address) ?? name) !== name;
+  const hasAnother = routedVersions(step).some((version) => (addressesOf(version).get(address) ?? name) !== name);
+  return addressesOf(step.to).get(address) === name && hasAnother;
 }
 
 /** Whether a time is the next one of a schedule. The rule for jobs checks that the run takes place. */
@@ -140,11 +148,7 @@ const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   [/^new$/, isNewObject],
   [/^removed, with its data$/, ({ name, step }) => !hasVolume(step.to, name) && step.command.includes("--volumes")],
   [/^environment (\w+) (added|changed|removed)$/, isVariableChanged],
-  [
-    new RegExp(`^(${Object.keys(SHOWN).join("|")}) (.+) -> (.+)$`),
-    ({ next, old, words: [key, ...values] }) =>
-      [old, next].every((service, i) => service !== undefined && values[i] === (SHOWN[key!]!(service) ?? "none")),
-  ],
+  [new RegExp(`^(${Object.keys(SHOWN).join("|")}) (.+) -> (.+)$`), isValueChanged],
   [new RegExp(`^(${Object.keys(CAUSES).join("|")}) changed$`), (claim) => differs(claim, CAUSES[claim.words[0]!]!)],
   [
     /^order (?:start-first -> stop-first|stop-first -> start-first)$/,

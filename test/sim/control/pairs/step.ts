@@ -31,6 +31,12 @@ export interface Evidence extends Step {
 /** Returns the version that a step has left applied. */
 export const appliedBy = ({ from, outcome, to }: Step): Version => (outcome === "undone" ? from : to);
 
+/** Returns the versions whose routes may serve before a step. A failed release that stays may have left the old ones. */
+export function routedVersions({ from, steps }: Evidence): Version[] {
+  const previous = steps.at(-2);
+  return previous?.outcome === "stays" ? [from, previous.from] : [from];
+}
+
 export const says = ({ plan }: Step, service: string, pattern: RegExp): boolean =>
   plan.some(({ subject, text }) => subject === service && pattern.test(text));
 
