@@ -12,7 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ensureCluster, leaveNamespace, tri } from "../cluster.ts";
-import { eventually } from "../process.ts";
+import { eventually, within } from "../process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-routes-"));
 const TIMEOUT_MS = 400_000;
@@ -36,12 +36,12 @@ async function run(code: number, ...args: string[]): Promise<string> {
   return done.stdout + done.stderr;
 }
 
-function apply(name: string, services: object, code = 0): Promise<string> {
+function apply(name: string, services: object, code = 0, ...flags: string[]): Promise<string> {
   const folder = join(HOME, name);
   projects.add(name);
   mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, "compose.yaml"), JSON.stringify({ services }));
-  return run(code, "apply", "-f", folder);
+  writeFileSync(join(folder, "compose.yaml"), JSON.stringify({ services, volumes: { data: {} } }));
+  return run(code, "apply", "-f", folder, ...flags);
 }
 
 async function page(name: string, port: number): Promise<string> {
@@ -114,6 +114,34 @@ describe.concurrent("routes", { timeout: TIMEOUT_MS }, () => {
       await run(0, "rollback", name);
     });
     expect(seen).toEqual(["web", "front", "web"]);
+  });
+
+  it("shows no new page to a visitor whom the new version excludes", async () => {
+    const name = "routes-audience";
+    const routed = (port: number, ...labels: string[]) => ({
+      labels: [
+        "traefik.enable=true",
+        `traefik.http.routers.web.rule=Host(\`${name}.test\`)`,
+        `traefik.http.services.web.loadbalancer.server.port=${port}`,
+        ...labels,
+      ],
+    });
+    const allowList = "traefik.http.middlewares.lan.ipallowlist.sourcerange=192.0.2.1/32";
+    const restricted = routed(3000, allowList, "traefik.http.routers.web.middlewares=lan");
+    await apply(name, { web: server("public", 8080, routed(8080)) });
+    const seen = await seenDuring(name, 80, () => apply(name, { web: server("private", 3000, restricted) }));
+    expect(seen).not.toContain("private");
+    expect(seen.at(-1)).toBe("Error: HTTP 403");
+  });
+
+  it("serves a renamed service with a volume that starts after its release has timed out", async () => {
+    const name = "routes-renamed";
+    const keys = { ...hosted(name, 8080), volumes: ["data:/data"] };
+    await apply(name, { old: server("old", 8080, keys) });
+    const command = ["sh", "-c", "printf new >/tmp/index.html; sleep 25; exec httpd -f -p 8080 -h /tmp"];
+    const flags = ["--remove-orphans", "--no-rollback", "--timeout", "15s"];
+    await apply(name, { new: server("new", 8080, { ...keys, command }) }, 1, ...flags);
+    expect(await within(120_000, "the site responds", () => page(name, 80))).toBe("new");
   });
 
   it("changes the target of a node port, and opens a new port only for pods that work", async () => {

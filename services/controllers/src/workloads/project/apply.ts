@@ -54,7 +54,10 @@ import { stamp } from "./verify.ts";
 /** The response to a server-side apply, or to its dry run. */
 export interface Attempt {
   readonly object: KubeObject;
-  /** `replaced`: an immutable field differs. `unavailable`: the same request may succeed later. */
+  /**
+   * `unchanged`: at most the strategy differs. `replaced`: an immutable field differs. `unavailable`: the same request
+   * may succeed later.
+   */
   readonly result: "changed" | "unchanged" | "replaced" | "rejected" | "unavailable";
   readonly before?: KubeObject | undefined;
   readonly after?: KubeObject;
@@ -221,6 +224,20 @@ export function decidePlan(planned: Planned): Decision {
   return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
 
+/**
+ * Returns the objects of the services that are deleted before a new one starts, and of those new ones. Their routes do
+ * not wait, since the old route would lead to no pod, also after a failure of the release.
+ */
+function handedOver(planned: Planned, starting: readonly KubeObject[]): KubeObject[] {
+  const { members } = planned;
+  const present = serviceNames(members.filter(isRolledOut));
+  const added = starting.filter((one) => isRolledOut(one) && !present.includes(ownerOf(one) ?? ""));
+  const leaving = removedMembers(planned, members).filter(isRolledOut);
+  const pairs = leaving.flatMap((old) => added.flatMap((next) => (conflicts(old, next, starting) ? [old, next] : [])));
+  const names = serviceNames(pairs);
+  return [...members, ...starting].filter((one) => names.includes(ownerOf(one) ?? ""));
+}
+
 /** Returns the next step of an accepted plan: which members go first, which objects wait, and which pods are gated. */
 function planWorkloads(planned: Planned): Release & { readonly gatedServices: string[] } {
   const { attempts, members, release, version } = planned;
@@ -236,7 +253,9 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
   });
   const held = heldWorkloads(planned, members, replaced);
   const forms = release.hasSwitched ? undefined : formsIn(planned, planned);
-  const deferred = [...(forms?.keys() ?? [])];
+  const starting = arriving.filter((one) => !isAmong(held, one));
+  const immediate = handedOver(planned, starting).map(idOf);
+  const deferred = [...(forms?.keys() ?? [])].filter((id) => !immediate.includes(id));
   const waits = (one: KubeObject): boolean =>
     isAmong(held, one) || (deferred.includes(idOf(one)) && forms?.get(idOf(one)) === undefined);
   // An old route serves until the switch, unless a pod needs its port of the node.

@@ -51,7 +51,10 @@ export interface Memory {
   readonly key: string;
   /** Monotonic milliseconds. */
   readonly since: number;
+  /** The result of the previous observation in `Verify`. */
   readonly tracked: readonly Tracked[];
+  /** The result of the previous observation in `Switch`. */
+  readonly unchangedSince?: number | undefined;
 }
 
 export interface State {
@@ -90,7 +93,7 @@ const wait = (state: State, activity: State["activity"], ms: number): Next => ({
   effects: ms === Infinity ? [] : [{ type: "timer", ms }],
 });
 
-function decide(observation: Observation): Decision & Partial<Pick<Memory, "tracked">> {
+function decide(observation: Observation): Decision & Partial<Pick<Memory, "tracked" | "unchangedSince">> {
   try {
     return (DECIDE[observation.type] as (input: Observation) => Decision)(observation);
   } catch (thrown) {
@@ -101,10 +104,10 @@ function decide(observation: Observation): Decision & Partial<Pick<Memory, "trac
 }
 
 function act(state: State, observation: Observation, memory: Memory): Next {
-  const { tracked = [], ...decision } = decide(observation);
+  const { tracked = [], unchangedSince, ...decision } = decide(observation);
   const recheckMs = decision.recheckMs ?? (observation.type === "Done" ? Infinity : 0);
   return {
-    state: { ...state, activity: "acting", recheckMs, memory: { ...memory, tracked } },
+    state: { ...state, activity: "acting", recheckMs, memory: { ...memory, tracked, unchangedSince } },
     effects: [{ type: "act", project: observation.project, decision }],
   };
 }

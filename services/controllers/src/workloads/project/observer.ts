@@ -107,8 +107,7 @@ export class Observer {
     if (memory !== earlier) this.memberCache.clear();
     if (project === undefined || step === "Done") return { memory, observation: await this.done(project) };
     const moment = { project, now: clock.now(), stepMs: clock.monotonic() - memory.since };
-    const observation =
-      step === "Accept" ? this.request(moment) : this.progress(moment, releaseIn(project)!, memory.tracked);
+    const observation = step === "Accept" ? this.request(moment) : this.progress(moment, releaseIn(project)!, memory);
     return { memory, observation: await observation };
   }
 
@@ -239,7 +238,7 @@ export class Observer {
     return [...first.filter((one) => !isSilent(one)), ...(await this.members.visit(first.filter(isSilent), sites))];
   }
 
-  private async progress(moment: Moment, release: Release, tracked: readonly Tracked[]): Promise<Observation> {
+  private async progress(moment: Moment, release: Release, memory: Memory): Promise<Observation> {
     const { members } = this;
     const version = await this.version(release.source);
     if (release.step === "Return") {
@@ -273,10 +272,11 @@ export class Observer {
       }
       case "Switch": {
         const present = await members.list([INGRESSES, SERVICES]);
-        return { type: "Switch", ...state, members: present, attempts: await members.apply(dueRoutes(state, present)) };
+        const attempts = await members.apply(dueRoutes(state, present));
+        return { type: "Switch", ...state, members: present, attempts, unchangedSince: memory.unchangedSince };
       }
       case "Verify":
-        return this.verify(state, tracked);
+        return this.verify(state, memory.tracked);
       default:
         return this.prune(state);
     }

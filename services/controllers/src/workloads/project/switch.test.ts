@@ -48,6 +48,21 @@ it("neither deletes the old route nor applies the new one before the switch", ()
   expect(due).toEqual(["Service/web", "Deployment/web", "Service/front", "Deployment/front"]);
 });
 
+it("moves a host at once if its service must stop before its successor starts", () => {
+  const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
+  const containers = [{ name: "c", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
+  const objectsOf = (name: string) => [service(name), workload(name, { containers, volumes }), ingress(name)];
+  const state = releasing(objectsOf("front"), { step: "Plan" }, { removeOrphans: true });
+  const decision = decidePlan({
+    ...state,
+    pods: [],
+    members: objectsOf("web"),
+    attempts: attemptsOf(objectsOf("front")),
+  });
+  expect(checkpoint(decision)).toMatchObject({ step: "Clear", obsolete: ["Deployment/web", "Ingress/web"] });
+  expect(checkpoint(decision)?.deferred).toBeUndefined();
+});
+
 it("defers nothing a second time", () => {
   expect(plan({ hasSwitched: true }).due).toContain("Ingress/front");
 });
@@ -78,17 +93,47 @@ it("rolls back after a migration, since a service whose route waits has no visit
   expect(checkpoint(decision)).toMatchObject({ step: "Return", remains: { tasks: ["migrate"] } });
 });
 
-it("deletes the old route after the new one is applied, and waits for the proxies", () => {
+it("deletes the old route after the new one is applied", () => {
   const state = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true });
   const attempts = attemptsOf(dueRoutes(state, MEMBERS));
   const after = (stepMs: number, members: KubeObject[]) => decideSwitch({ ...state, attempts, members, stepMs });
   expect(attempts.map(({ object }) => idOf(object))).toEqual(["Ingress/front"]);
   expect(deleted(after(0, MEMBERS))).toEqual(["Ingress/web"]);
-  expect([after(1000, []), after(6000, []), after(121_000, MEMBERS)].map(result)).toEqual([
-    "",
-    "Replan",
-    "Failed failed",
-  ]);
+  expect(result(after(121_000, MEMBERS))).toBe("Failed failed");
+});
+
+/** Returns the time at which the step ends, given the result of its write in each second. The last one repeats. */
+function endOfSwitch(results: Attempt["result"][], deferred = WAITING.deferred!): number {
+  const state = releasing(OBJECTS, { ...WAITING, deferred, step: "Switch", hasSwitched: true });
+  let unchangedSince: number | undefined;
+  for (let second = 0; second < 100; second++) {
+    const attempts = [{ object: ingress("front"), result: results[second] ?? results.at(-1)! }];
+    const decision = decideSwitch({ ...state, attempts, members: [], stepMs: 1000 * second, unchangedSince });
+    if (result(decision) === "Replan") return second;
+    unchangedSince = decision.unchangedSince;
+  }
+  return Infinity;
+}
+
+it("gives the proxies 6 s after the last write of a host", () => {
+  const outage = Array.from({ length: 10 }, () => "unavailable" as const);
+  expect(endOfSwitch(["changed", "unchanged"])).toBe(7);
+  expect(endOfSwitch([...outage, "changed", "unchanged"])).toBe(17);
+  expect(endOfSwitch(["changed", "unchanged", "unchanged", "changed", "unchanged"])).toBe(10);
+});
+
+it("waits neither for a published port, nor for ever for a host that each write changes", () => {
+  expect(endOfSwitch(["changed"], ["Service/front"])).toBe(0);
+  expect(endOfSwitch(["changed"])).toBe(66);
+});
+
+it("deletes a restricted route after the open route of its host", () => {
+  const open = ingress("web");
+  const annotations = { "nginx.ingress.kubernetes.io/allowlist-source-range": "10.0.0.1/32" };
+  const metadata = { ...open.metadata, name: "admin", uid: "Ingress/admin", annotations };
+  const state = releasing(OBJECTS, { ...WAITING, deferred: ["Ingress/admin", "Ingress/web"], step: "Switch" });
+  const members = [{ ...open, metadata }, open];
+  expect(deleted(decideSwitch({ ...state, attempts: [], members }))).toEqual(["Ingress/web", "Ingress/admin"]);
 });
 
 it("keeps the old route and the pods that have passed if the new route is rejected", () => {

@@ -20,9 +20,15 @@ export function dueRoutes(state: InRelease, members: readonly KubeObject[]): Kub
   return inSwitchOrder(deferred.filter(isSwitched), members);
 }
 
+export interface Switching extends Attempted {
+  readonly members: readonly KubeObject[];
+  /** The `stepMs` since which no route has changed. A new leader starts without it, which only prolongs the wait. */
+  readonly unchangedSince?: number | undefined;
+}
+
 /** Of two holders of an address, the older one serves it. So the deletion of that one moves the address in one write. */
-export function decideSwitch(switched: Attempted & { readonly members: readonly KubeObject[] }): Decision {
-  const { members, release, stepMs } = switched;
+export function decideSwitch(switched: Switching): Decision & Pick<Switching, "unchangedSince"> {
+  const { attempts, members, release, stepMs, unchangedSince = stepMs } = switched;
   const { deferred = [] } = release;
   if (isRetried(switched)) return { recheckMs: RETRY_MS };
   if (rejections(switched).length > 0) return fail(switched, rejections(switched));
@@ -33,7 +39,12 @@ export function decideSwitch(switched: Attempted & { readonly members: readonly 
     return stepMs > UNAVAILABLE_MS + REFUSED_MS
       ? fail(switched, deletions.map(notDeleted))
       : { deletions, recheckMs: RECHECK_MS };
-  const hasHosts = deferred.some((id) => id.startsWith("Ingress/"));
-  if (hasHosts && stepMs < PROXY_RELOAD_MS) return { recheckMs: PROXY_RELOAD_MS - stepMs };
-  return { status: advance(switched, { ...release, step: "Replan" }) };
+  const complete = { status: advance(switched, { ...release, step: "Replan" }) };
+  if (!deferred.some((id) => id.startsWith("Ingress/"))) return complete;
+  // `stepMs` precedes the writes, so only the next observation has a time at which they are done. A webhook may change
+  // the object at each write.
+  const hasWritten = attempts.some(({ result }) => result === "changed");
+  if (hasWritten && stepMs < UNAVAILABLE_MS) return { recheckMs: RETRY_MS };
+  const remainingMs = unchangedSince + PROXY_RELOAD_MS - stepMs;
+  return remainingMs > 0 ? { recheckMs: remainingMs, unchangedSince } : complete;
 }
