@@ -1,6 +1,7 @@
 /** The steps that check a version against the API, make room for it and apply it. Pure. */
 import {
   COMPLETED,
+  type Ingress,
   type Job,
   type KubeObject,
   type Pod,
@@ -10,7 +11,7 @@ import {
   restartPatch,
 } from "@trireme/api";
 import { interimForms, restrictionProblems, shieldingMembers } from "@trireme/compose";
-import { isPodCompleted, nameInFile } from "@trireme/contracts";
+import { isPodCompleted, nameInFile, openings } from "@trireme/contracts";
 import {
   type Release,
   asMember,
@@ -238,6 +239,21 @@ function handedOver(planned: Planned, starting: readonly KubeObject[]): KubeObje
   return [...members, ...starting].filter((one) => names.includes(ownerOf(one) ?? ""));
 }
 
+/**
+ * Returns those of the `waiting` objects that are not handed over. All of them wait if the mix of old and new routes
+ * would open a path that the version restricts.
+ */
+function deferredAmong(waiting: string[], planned: Planned, starting: readonly KubeObject[]): string[] {
+  const immediate = handedOver(planned, starting).map(idOf);
+  const deferred = waiting.filter((id) => !immediate.includes(id));
+  if (deferred.length === waiting.length) return waiting;
+  const ingressesOf = (objects: readonly KubeObject[]) => objects.filter(({ kind }) => kind === "Ingress") as Ingress[];
+  const after = ingressesOf(membersAfter(planned, planned.members));
+  const staying = ingressesOf(planned.members).filter((one) => deferred.includes(idOf(one)));
+  const mixed = [...staying, ...after.filter((one) => !deferred.includes(idOf(one)))];
+  return openings(after, mixed).length > 0 ? waiting : deferred;
+}
+
 /** Returns the next step of an accepted plan: which members go first, which objects wait, and which pods are gated. */
 function planWorkloads(planned: Planned): Release & { readonly gatedServices: string[] } {
   const { attempts, members, release, version } = planned;
@@ -254,8 +270,7 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
   const held = heldWorkloads(planned, members, replaced);
   const forms = release.hasSwitched ? undefined : formsIn(planned, planned);
   const starting = arriving.filter((one) => !isAmong(held, one));
-  const immediate = handedOver(planned, starting).map(idOf);
-  const deferred = [...(forms?.keys() ?? [])].filter((id) => !immediate.includes(id));
+  const deferred = deferredAmong([...(forms?.keys() ?? [])], planned, starting);
   const waits = (one: KubeObject): boolean =>
     isAmong(held, one) || (deferred.includes(idOf(one)) && forms?.get(idOf(one)) === undefined);
   // An old route serves until the switch, unless a pod needs its port of the node.

@@ -26,10 +26,13 @@ import { decideVerify, stamp } from "./verify.ts";
 const service = (name: string): KubeObject =>
   member("Service", name, ofService(name), { spec: { selector: ofService(name).labels, ports: [{ port: 80 }] } });
 
-function ingress(name: string): KubeObject {
-  const paths = [{ path: "/", pathType: "Prefix", backend: { service: { name, port: { number: 80 } } } }];
-  return member("Ingress", name, ofService(name), { spec: { rules: [{ host: "a.test", http: { paths } }] } });
+function ingress(name: string, path = "/", annotations = {}): KubeObject {
+  const paths = [{ path, pathType: "Prefix", backend: { service: { name, port: { number: 80 } } } }];
+  const spec = { rules: [{ host: "a.test", http: { paths } }] };
+  return member("Ingress", name, { ...ofService(name), annotations }, { spec });
 }
+
+const OFFICE = { "nginx.ingress.kubernetes.io/allowlist-source-range": "10.0.0.1/32" };
 
 const MEMBERS = [service("web"), workload("web"), ingress("web")];
 const OBJECTS = [service("web"), workload("web"), service("front"), workload("front"), ingress("front")];
@@ -48,19 +51,28 @@ it("neither deletes the old route nor applies the new one before the switch", ()
   expect(due).toEqual(["Service/web", "Deployment/web", "Service/front", "Deployment/front"]);
 });
 
+const WRITES_DATA = {
+  containers: [{ name: "c", volumeMounts: [{ name: "data", mountPath: "/data" }] }],
+  volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }],
+};
+const writer = (name: string, route = ingress(name)) => [service(name), workload(name, WRITES_DATA), route];
+
+function replacing(members: KubeObject[], objects: KubeObject[]) {
+  const state = releasing(objects, { step: "Plan" }, { removeOrphans: true });
+  return checkpoint(decidePlan({ ...state, pods: [], members, attempts: attemptsOf(objects) }))!;
+}
+
 it("moves a host at once if its service must stop before its successor starts", () => {
-  const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "data" } }];
-  const containers = [{ name: "c", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
-  const objectsOf = (name: string) => [service(name), workload(name, { containers, volumes }), ingress(name)];
-  const state = releasing(objectsOf("front"), { step: "Plan" }, { removeOrphans: true });
-  const decision = decidePlan({
-    ...state,
-    pods: [],
-    members: objectsOf("web"),
-    attempts: attemptsOf(objectsOf("front")),
-  });
-  expect(checkpoint(decision)).toMatchObject({ step: "Clear", obsolete: ["Deployment/web", "Ingress/web"] });
-  expect(checkpoint(decision)?.deferred).toBeUndefined();
+  const release = replacing(writer("web"), writer("front"));
+  expect(release).toMatchObject({ step: "Clear", obsolete: ["Deployment/web", "Ingress/web"] });
+  expect(release.deferred).toBeUndefined();
+});
+
+it("gives such a successor no host at once below which the restricted path of another service waits", () => {
+  const admin = [service("admin"), workload("admin"), ingress("admin", "/admin", OFFICE)];
+  const release = replacing(writer("web", ingress("web", "/admin", OFFICE)), [...writer("front"), ...admin]);
+  expect(release.deferred).toEqual(["Ingress/web", "Ingress/front", "Ingress/admin"]);
+  expect(release.obsolete).toEqual(["Deployment/web"]);
 });
 
 it("defers nothing a second time", () => {
@@ -129,8 +141,7 @@ it("waits neither for a published port, nor for ever for a host that each write 
 
 it("deletes a restricted route after the open route of its host", () => {
   const open = ingress("web");
-  const annotations = { "nginx.ingress.kubernetes.io/allowlist-source-range": "10.0.0.1/32" };
-  const metadata = { ...open.metadata, name: "admin", uid: "Ingress/admin", annotations };
+  const metadata = { ...open.metadata, name: "admin", uid: "Ingress/admin", annotations: OFFICE };
   const state = releasing(OBJECTS, { ...WAITING, deferred: ["Ingress/admin", "Ingress/web"], step: "Switch" });
   const members = [{ ...open, metadata }, open];
   expect(deleted(decideSwitch({ ...state, attempts: [], members }))).toEqual(["Ingress/web", "Ingress/admin"]);
