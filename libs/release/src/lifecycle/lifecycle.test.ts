@@ -39,6 +39,11 @@ describe("the table of transitions", () => {
     expect(others).toEqual(["Failed", "Recovered"]);
   });
 
+  it("begins no return from the switch, since the pods have passed", () => {
+    const next = RUNNING.filter((state) => state.endsWith(".Switch")).flatMap(successors);
+    expect(new Set(next.map((state) => state.split(".").at(-1)))).toEqual(new Set(["Replan", "Failed", "Done"]));
+  });
+
   it("deletes what has left a version only after its verdict", () => {
     const before = RUNNING.filter((state) => successors(state).some((next) => next.endsWith(".Prune")));
     expect(new Set(before)).toEqual(new Set(["Update.Verify", "Rollback.Verify", "AutomaticRollback.Verify"]));

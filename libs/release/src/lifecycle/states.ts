@@ -9,10 +9,10 @@
  *                    │            │  └─── Switch  once the pods have passed for which routes wait
  *                    └─> Backup or Restore
  *
- * the kinds    Update or Rollback ──fails──> AutomaticRollback ──fails, and has broken more──> Reinstatement
+ * the kinds    Update or Rollback ──fails──> Return ─> AutomaticRollback ──fails, and has broken more──> Reinstatement
  * ```
  *
- * A release that ends as `Failed` or `Interrupted` stays in the step `Done` of its kind. From there it may still recover.
+ * A release that ends as `Failed` or `Interrupted` stays in the step `Done` of its kind. A failed one may still recover.
  *
  * The picture shows the longest way to a good version. The table also has the steps that a kind skips, and the failures.
  */
@@ -89,8 +89,9 @@ export type ReleaseState = `${ReleaseKind}.${ReleaseStep}` | Ending | "Removing"
 export const UNSETTLED: readonly Ending[] = ["Failed", "Interrupted"];
 
 /**
- * A new spec ends any state, and leads to one of these. Only a spec that cannot be read fails the present release
- * instead. A removal is no release: it repeats `Removing` until it is `Removed`.
+ * A new spec ends any state, and leads to one of these. A spec that cannot be read instead fails a release that has no
+ * verdict yet, but lets an automatic rollback continue. A removal is no release: it repeats `Removing` until it is
+ * `Removed` or `Failed`.
  */
 export const FIRST_STATES: readonly ReleaseState[] = [
   "Update.Plan",
@@ -104,7 +105,7 @@ export const FIRST_STATES: readonly ReleaseState[] = [
 const REQUESTED = ["Update", "Rollback"] as const;
 const PROVING = [...REQUESTED, "AutomaticRollback"] as const;
 const ALL = [...PROVING, "Reinstatement"] as const;
-const APPLYING = ["Plan", "Replan", "Clear", "Apply", "Verify", "Switch"] as const;
+const APPLYING = ["Plan", "Replan", "Clear", "Apply", "Verify"] as const;
 const ON_DATA = ["Backup", "Restore"] as const;
 
 /** The target is a step of the same kind, or a whole state. */
@@ -135,8 +136,10 @@ const TRANSITIONS: readonly Row[] = [
   // The old version fails where the new one worked.
   [["AutomaticRollback"], APPLYING, "Reinstatement.Plan"],
   // It is refused, or it stays. A reinstatement always ends so.
-  [ALL, [...APPLYING, "Done"], "Failed"],
+  [ALL, APPLYING, "Failed"],
   [REQUESTED, [...ON_DATA, "Return"], "Failed"],
+  // A route is refused. Nothing is undone, since the pods have passed.
+  [ALL, ["Switch"], "Failed"],
   // The version runs, but a deletion keeps failing.
   [PROVING, ["Prune"], "Failed"],
   // A user has cancelled the release, or has changed one of its workloads by hand.
@@ -149,7 +152,7 @@ const TRANSITIONS: readonly Row[] = [
   [[...REQUESTED, "Reinstatement"], ["Done"], "Recovered"],
 ];
 
-const STEPS: readonly string[] = [...APPLYING, ...ON_DATA, "Prune", "Return", "Done"] satisfies ReleaseStep[];
+const STEPS: readonly string[] = [...APPLYING, ...ON_DATA, "Switch", "Prune", "Return", "Done"] satisfies ReleaseStep[];
 const isStep = (target: ReleaseStep | ReleaseState): target is ReleaseStep => STEPS.includes(target);
 
 export const stateName = ({ kind, step }: Pick<Release, "kind" | "step">): ReleaseState => `${kind}.${step}`;
