@@ -56,7 +56,7 @@ export function changedNames(a: ProjectVersion, b: ProjectVersion): string[] {
 /** Returns an object without the strategy of a Deployment, which changes neither its pods nor what they run. */
 export function withoutStrategy(object: KubeObject): KubeObject {
   if (object.kind !== "Deployment") return object;
-  const { strategy: _strategy, ...spec } = (object as Deployment).spec;
+  const { strategy: _strategy, ...spec } = (object as Partial<Deployment>).spec ?? {};
   return { ...object, spec } as KubeObject;
 }
 
