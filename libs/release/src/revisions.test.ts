@@ -1,5 +1,18 @@
+import { ROLLBACK_ON_ERRORS } from "@trireme/api";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { type Revision, hasReturned, previousRevision, withoutExpired } from "./revisions.ts";
+import { objectOf } from "../testing/projects.ts";
+import {
+  type Revision,
+  dataRollbackCommand,
+  defaultRollback,
+  describeCommit,
+  hasOlderData,
+  hasReturned,
+  previousRevision,
+  unrestored,
+  withoutExpired,
+} from "./revisions.ts";
 
 function history(...entries: string[]): Revision[] {
   return entries.map((text, i) => {
@@ -50,4 +63,66 @@ it.each([
 it("keeps the highest number through any number of rollbacks", () => {
   const [first, second] = history("a good", "b rejected");
   expect(withoutExpired([second!, ...Array<Revision>(10).fill(first!)])).toContain(second);
+});
+
+/** Returns a history such as `1 2b 1r`: `b` has taken a backup, `r` is a rollback, and `d` has restored the data. */
+const logOf = (text: string) =>
+  text.split(" ").map((one) => ({
+    revision: Number.parseInt(one),
+    backup: one.includes("b") ? "backup" : undefined,
+    rollback: one.includes("r"),
+    restored: one.includes("d"),
+  })) as Revision[];
+
+it.each([
+  ["1 2 1rd", true],
+  ["1 2 1r", false],
+  ["1 2 1rd 3", false],
+  ["1 1rd 2", false],
+  ["1 2 3 1rd", true],
+])("after the history %s, the data is older than revision 2: %s", (text, expected) => {
+  expect(hasOlderData(logOf(text), 2)).toBe(expected);
+});
+
+it.each([
+  ["1 2b", true],
+  ["1 2 3b", false],
+  ["1 2b 1r 3", false],
+  ["1 2b 1r 2r", true],
+  ["1 2 1r 2rb", true],
+])("after the history %s, a backup has the data of revision 1: %s", (text, expected) => {
+  const project = { metadata: { name: "shop" }, spec: {}, status: { revisions: logOf(text) } };
+  expect(dataRollbackCommand(project, 1)).toBe(expected ? "tri rollback --data shop --to-revision 1" : undefined);
+});
+
+it.each([
+  ["true", 1],
+  ["false", 2],
+])("skips a revision that has failed requests only if rollback_on_errors is true: %s", (value, revision) => {
+  const [first, second, third] = history("a good", "b good", "c good");
+  const objects = [
+    objectOf("Secret", "a"),
+    objectOf("Service", "a", {}, { annotations: { [ROLLBACK_ON_ERRORS]: value } }),
+  ];
+  const latest = { ...third!, version: { ...third!.version, objects } };
+  expect(defaultRollback([first!, { ...second!, failedRequests: true }, latest])?.revision).toBe(revision);
+});
+
+it.each([
+  [{ commit: "1a2b3c4d5", commitSubject: "Fix", branch: "main" }, "Fix (1a2b3c4 on main)"],
+  [{ commit: "1a2b3c4d5" }, "1a2b3c4"],
+  [{ branch: "main" }, ""],
+])("describes the commit %j", (commit, text) => expect(describeCommit(commit)).toBe(text));
+
+it("names up to ten mounts that a rollback leaves as they are", () => {
+  const textFor = (...paths: string[]): string => {
+    const claims = paths.map((path) =>
+      objectOf("Claim", "a", {}, { annotations: { [VOLUME_ANNOTATIONS.folder]: path } }),
+    );
+    return unrestored({ name: "shop", objects: [objectOf("Secret", "a"), ...claims], inactive: [] });
+  };
+  expect(textFor()).toBe("volumes keep their content");
+  expect(textFor(..."abcdefghij")).toMatch(/mounts of the machine: a, .*, j$/);
+  expect(textFor(..."abcdefghijk")).toMatch(/, j, and more$/);
+  expect(textFor(`/${"a".repeat(200)}`)).toMatch(/: a{200}$/);
 });

@@ -1,7 +1,14 @@
 import type { KubeObject } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { ON_FAILURE, ON_SUCCESS, PRIMARY_LABELS, STANDBYS_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
-import { type Dependents, type Role, serviceState } from "./service-state.ts";
+import {
+  ON_FAILURE,
+  ON_SUCCESS,
+  PRIMARY_LABELS,
+  STANDBYS_LABEL,
+  START_SECONDS,
+  WARM_UP_SECONDS,
+} from "@trireme/contracts";
+import { type Dependents, type Role, jobFailure, serviceState } from "./service-state.ts";
 import { isRunning } from "./states/table.ts";
 
 describe("serviceState", () => {
@@ -30,6 +37,38 @@ describe("serviceState", () => {
     restartCount: 2,
     state: { waiting: { reason: "CrashLoopBackOff" } },
     lastState: { terminated: { exitCode: 137, reason: "OOMKilled" } },
+  });
+
+  const stateOf = (pods: object[], workload: object = deployment) => {
+    const owned = pods.map((pod) => ({ metadata: { name: "p", ownerReferences: [{ uid: "10" }] }, spec: {}, ...pod }));
+    return serviceState(workload as KubeObject, { pods: owned, replicaSets } as unknown as Dependents);
+  };
+
+  it("shows the worst pod with its container, but none that was evicted or that its controller has not observed", () => {
+    const starting = container({ state: { running: {} } });
+    const shown = { pod: "p", name: "c", hasLog: false };
+    expect(stateOf([starting, waiting("ErrImagePull", "")])).toMatchObject({ type: "NoImage", container: shown });
+    expect(stateOf([starting, { status: { ...crashing.status, phase: "Failed" } }]).type).toBe("Probing");
+    expect(stateOf([crashing], { ...deployment, status: { observedGeneration: 1 } }).type).toBe("Starting");
+  });
+
+  it("names the port for which a container waits, and the time that its file allows", () => {
+    const containers = [{ name: "other" }, { name: "c", startupProbe: { tcpSocket: { port: 80 } } }];
+    expect(stateOf([{ spec: { containers }, ...container({ state: { running: {} } }) }])).toMatchObject({ port: 80 });
+    const annotations = { [WARM_UP_SECONDS]: "6", [START_SECONDS]: "90" };
+    expect(stateOf([], { ...deployment, spec: { template: { metadata: { annotations } } } }).startMs).toBe(90_000);
+  });
+
+  it.each([
+    ["DeadlineExceeded", { exitCode: 1 }, "too late"],
+    ["BackoffLimitExceeded", { exitCode: 0 }, "Failed in each attempt"],
+    ["BackoffLimitExceeded", { exitCode: 3 }, "Exited with code 3"],
+    ["BackoffLimitExceeded", { exitCode: 137, reason: "OOMKilled" }, "Exited with code 137: out of memory"],
+  ])("describes a Job that has failed for %s after %j", (reason, terminated, expected) => {
+    const conditions = [{ type: "Failed", status: "True", reason, message: "too late" }];
+    const pods = [{}, container({}), container({ lastState: { terminated } })];
+    const owned = pods.map((pod) => ({ metadata: { ownerReferences: [{ uid: "job" }] }, ...pod }));
+    expect(jobFailure({ metadata: { uid: "job" }, status: { conditions } } as never, owned as never)).toBe(expected);
   });
 
   it("proposes a node if the cluster has none", () => {

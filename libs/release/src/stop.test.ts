@@ -1,7 +1,7 @@
 import type { Api, KubeObject, Pod } from "@trireme/api";
-import { DEPENDS_ON, ON_SUCCESS, STOPPED } from "@trireme/contracts";
+import { DEPENDS_ON, ON_SUCCESS, RESTARTS_WITH, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { delaysStop, restartEnded, startWorkloads, stopWorkloads } from "./stop.ts";
+import { delaysStop, restartEnded, startWorkloads, stopOrder, stopWorkloads, withRestartedDependents } from "./stop.ts";
 
 function workload(name: string, { needs = "", isStopped = false, kind = "Deployment" } = {}) {
   const annotations = needs ? { [DEPENDS_ON]: `${needs}=started` } : {};
@@ -75,5 +75,59 @@ it("waits only for the unfinished pods of a controller", () => {
     true,
     false,
     false,
+  ]);
+});
+
+const namesOf = (some: readonly { object: KubeObject }[]): string =>
+  some.map(({ object }) => object.metadata.name).join();
+
+it("waits for the pods that have yet to end until the timeout, and then says where to look", async () => {
+  const podIn = (phase: string) => ({
+    metadata: { name: phase, ownerReferences: [{ controller: true }] },
+    status: { phase },
+  });
+  const { calls, client } = recorder([podIn("Running"), podIn("Succeeded")] as Pod[]);
+  await expect(stopWorkloads(client, [workload("db")], { ...options, timeoutMs: 500 })).rejects.toMatchObject({
+    problems: [{ message: "db has not stopped yet: Running still running", fix: "see `tri why db -p shop`" }],
+  });
+  expect(calls.filter((one) => one.startsWith("list"))).toHaveLength(3);
+});
+
+it("returns the named services and the dependencies that it has started, and patches no running one", async () => {
+  const all = [workload("db", { needs: "disk", isStopped: true }), workload("disk")];
+  const { calls, client } = recorder();
+  expect(namesOf(await startWorkloads(client, [workload("web", { needs: "db" })], all))).toBe("db,web");
+  await restartEnded(client, "shop", []);
+  expect(calls).toEqual(["patch db"]);
+});
+
+it("stops a cycle at once, and sees no dependency in another project", () => {
+  const cycle = [workload("a", { needs: "b" }), workload("b", { needs: "a" }), workload("c", { needs: "a" })];
+  expect(stopOrder(cycle).map(namesOf)).toEqual(["c", "a,b"]);
+  const foreign = workload("db");
+  foreign.object.metadata.namespace = "blog";
+  expect(stopOrder([workload("web", { needs: "db" }), foreign]).map(namesOf)).toEqual(["web,db"]);
+});
+
+it("restarts the dependents with `restart: true` after their dependencies, and no others", () => {
+  const all = [workload("front", { needs: "web" }), workload("web", { needs: "db" }), workload("job", { needs: "db" })];
+  all[0]!.object.metadata.annotations = { [RESTARTS_WITH]: "db,web" };
+  all[1]!.object.metadata.annotations = { [RESTARTS_WITH]: "db" };
+  expect(namesOf(withRestartedDependents([workload("db")], all))).toBe("db,web,front");
+});
+
+it("reports each stop and start, and does not wait for a node that is down", async () => {
+  const lines: string[] = [];
+  const report = (line: string) => lines.push(line);
+  const metadata = { name: "p", ownerReferences: [{ controller: true }] };
+  const status = { conditions: [{ type: "Ready", status: "False", reason: "NodeNotReady" }] };
+  const lost = { metadata, spec: { nodeName: "b" }, status } as unknown as Pod;
+  await stopWorkloads(recorder([lost]).client, [workload("db")], { ...options, report });
+  await stopWorkloads(recorder().client, [workload("web")], { ...options, report });
+  await startWorkloads(recorder().client, [workload("web", { isStopped: true }), workload("db")], [], report);
+  expect(lines).toEqual([
+    "db: stopped, but node b is down and has not confirmed the end of its pod",
+    "web: stopped",
+    "web: started",
   ]);
 });

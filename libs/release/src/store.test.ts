@@ -4,6 +4,7 @@ import type { Secret } from "@trireme/api";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
 import { expect, test } from "vitest";
 import { type ProjectStore, checkedVersion, decodeVersion, encodeVersion, historyEntries } from "./store.ts";
+import { WEB_CODEC } from "./web-codec.ts";
 
 const store = {
   name: "app",
@@ -76,4 +77,42 @@ test("adopts the annotated revisions that are stored, without their author", () 
   expect(adopt({ ...entry, author: "forged" }, { ...entry, secretName: "gone" })).toEqual([entry]);
   for (const malformed of [null, { ...entry, cause: {} }, { ...entry, time: "" }]) expect(adopt(malformed)).toEqual([]);
   expect(skipped).toHaveLength(3);
+});
+
+test("adopts only the well-formed fields of an annotated revision", () => {
+  const entry = { ...ENTRY, revision: 9, secretName: "a", digest: "" };
+  const adopt = (change: object) => {
+    const annotations = { [ADOPTED_REVISIONS]: JSON.stringify([{ ...entry, ...change }]) };
+    return historyEntries(
+      { metadata: { name: "app", annotations }, spec: {} },
+      [{ metadata: { name: "a" } }],
+      () => {},
+    );
+  };
+  const marks = { rollback: true, restored: true, failedRequests: true, completedTasks: ["seed"] };
+  const commit = { commit: "abc", commitSubject: "x".repeat(253), branch: "main" };
+  for (const kept of [marks, commit, { outcome: "failed" }, { outcome: "rejected" }])
+    expect(adopt(kept)).toEqual([{ ...entry, ...kept }]);
+  expect(adopt({ rollback: 1, restored: 1, failedRequests: 1, outcome: "best", completedTasks: [] })).toEqual([entry]);
+  expect(adopt({ completedTasks: Array.from({ length: 101 }, () => "a") })[0]!.completedTasks).toHaveLength(100);
+  const malformed = [{ revision: 0 }, { revision: -1 }, { revision: 1.5 }, { revision: "9" }, { completedTasks: [1] }];
+  for (const change of [...malformed, { cause: "x".repeat(254) }]) expect(adopt(change)).toEqual([]);
+});
+
+test("bounds the objects and the bytes of a version", async () => {
+  const secrets = (length: number) =>
+    Array.from({ length }, (_, i) => ({ ...SECRET, metadata: { ...metadata, name: `s${i}` } }));
+  expect(parse({ objects: secrets(1000) })).toBeTypeOf("object");
+  expect(parse({ objects: secrets(1001) })).toBe("it has more than 1000 objects");
+  expect(parse({ declared: ["web", 1] })).toBe("it is malformed");
+  const large = { ...VERSION, report: "x".repeat(16 * 1024 * 1024) };
+  await expect(encodeVersion(store, large)).rejects.toMatchObject({ code: "RequestEntityTooLarge" });
+});
+
+test("the codec of browsers reads the parts of a version up to a bound", async () => {
+  const gzipped = await WEB_CODEC.gzip("text");
+  const parts = [gzipped.subarray(0, 5), gzipped.subarray(5)];
+  expect(await WEB_CODEC.gunzip(parts, 4)).toBe("text");
+  await expect(WEB_CODEC.gunzip(parts, 3)).rejects.toThrow("too large");
+  expect(await WEB_CODEC.sha256("b")).toBe(hash("sha256", "b"));
 });

@@ -109,7 +109,8 @@ it.each([
 
 it("refuses to remove only a pod that may write its volume", () => {
   const pods = [pod("cache", LOST, WITH_VOLUME), pod("web", LOST), member(LOST)];
-  expect(removalProblems({ members: [cache, web, database], pods }).map(({ name }) => name)).toEqual(["cache"]);
+  const members = [cache, web, database, { kind: "Secret", metadata: { name: "login" } }];
+  expect(removalProblems({ members, pods }).map(({ name }) => name)).toEqual(["cache"]);
 });
 
 it("names the node for a one-off pod, and after a release", () => {

@@ -1,6 +1,6 @@
 import type { Api, Deployment, KubeObject, Pod, Project } from "@trireme/api";
 import { convert, isApplied, loadProject } from "@trireme/compose";
-import { COMPOSE_MANAGER, STOPPED } from "@trireme/contracts";
+import { COMPOSE_MANAGER, STOPPED, VERSION_OF } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { WATCH_MANAGER, resumePatch } from "./overrides.ts";
 import { type Deployed, type Plan, fileRequest } from "./plan.ts";
@@ -79,6 +79,8 @@ const DRIFT: Record<string, (deployed: Released) => unknown> = {
   "an object that is being deleted": ({ web }) => (web.metadata.deletionTimestamp = "2026-01-01T00:00:00Z"),
   "a stopped service": ({ web }) => (web.metadata.annotations = { ...web.metadata.annotations, [STOPPED]: "1" }),
   "a watched service": ({ web }) => web.metadata.managedFields!.push({ manager: `${WATCH_MANAGER}web` }),
+  "an old version of a secret": ({ members }) =>
+    members.push({ kind: "Secret", metadata: { name: "key-1", annotations: { [VERSION_OF]: "key" } } }),
   "a failed release": ({ project }) => (project.status!.phase = "Failed"),
   "a revision that has failed": ({ revision }) => (revision.outcome = "failed"),
   "a pending request": ({ project }) => (project.metadata.generation = 2),

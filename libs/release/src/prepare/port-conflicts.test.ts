@@ -57,3 +57,24 @@ it("refuses a new route that another project serves", () => {
   // A project that has the route already can still be released.
   expect(messages(route("shop"), route("staging"))).toEqual([]);
 });
+
+it.each<[KubeObject, Partial<PortState>, string]>([
+  [service(22), {}, "publish another port, such as 2222"],
+  [service(5432), {}, "publish another port, or stop the container there"],
+  [service(53, "127.0.0.53"), {}, "publish another port, or move or stop that program"],
+  [service(81, "10.0.0.3"), {}, "the address of a node, such as 10.0.0.1"],
+  [service(81), { others: [service(81, "0.0.0.0", "blog"), service(82, "0.0.0.0", "wiki")] }, "such as 83, or remove"],
+  [service(443), { others: [ingress("blog")] }, "set x-trireme.host instead"],
+  [ingress("shop"), { others: [service(80, "0.0.0.0", "blog")] }, "move that service to another port"],
+  [ingress("shop"), { machines: [{ ...node, listeners: [listener("0.0.0.0", 80, "")] }] }, "80 and 443; move or stop"],
+])("advises a way out of a conflict, case %#", (object, state, fix) => {
+  const found = portConflicts({ wanted: [object], others: [], current: [], machines: [node], ...state });
+  expect(found.map((one) => one.fix)).toEqual([expect.stringContaining(fix)]);
+});
+
+it("reports a conflict within one file once, and that of all its hosts once", () => {
+  const conflicts = (wanted: KubeObject[], others: KubeObject[] = []) =>
+    portConflicts({ wanted, others, current: [], machines: [] }).map(({ object }) => wanted.indexOf(object));
+  expect(conflicts([service(81), service(81)])).toEqual([1]);
+  expect(conflicts([ingress("shop"), ingress("shop")], [service(80)])).toEqual([0]);
+});
