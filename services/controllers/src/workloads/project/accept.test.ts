@@ -1,6 +1,8 @@
-import { formatTime } from "@trireme/api";
-import { CONFIG_CHECKSUM } from "@trireme/contracts";
+import { RESTARTED_AT, formatTime } from "@trireme/api";
+import type { Pin } from "@trireme/compose";
+import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL, STOPPED } from "@trireme/contracts";
 import { GRADE } from "@trireme/health";
+import { ownerOf } from "@trireme/release";
 import { expect, it } from "vitest";
 import {
   AUTOMATIC_ROLLBACK,
@@ -10,15 +12,17 @@ import {
   checkpoint,
   deleted,
   entry,
+  job,
   live,
   member,
+  ofService,
   pod,
   releasing,
   source,
   version,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { type Request, decideAccept, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
+import { type Request, decideAccept, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 
 const web = workload("web");
 const updated = (name: string) => workload(name, { hostname: "new" });
@@ -187,4 +191,75 @@ it.each([
 it("marks a revision that fails requests when the next one begins", () => {
   const { status } = accept({ history: [entry(1, "good"), entry(2, "good")], failsRequests: true });
   expect(status?.revisions?.map(({ failedRequests }) => failedRequests)).toEqual([undefined, true, undefined]);
+});
+
+it("makes each inline object a member of the service of its name or label, except for shared data", () => {
+  const objects = [
+    { kind: "Service", metadata: { name: "a", annotations: null } },
+    { kind: "Service", metadata: { name: "b", ...ofService("web") } },
+    { kind: "ConfigMap", metadata: { name: "c" } },
+    { ...web, metadata: { name: "d" }, spec: { template: {} } },
+  ];
+  const inline = inlineVersion({ metadata: { name: "shop" }, spec: { objects } });
+  expect(inline).toMatchObject({ name: "shop", inactive: [], pins: {} });
+  expect(inline.objects.map(ownerOf)).toEqual(["a", "web", undefined, "d"]);
+  expect(inline.objects[0]!.metadata).toEqual({
+    name: "a",
+    namespace: "shop",
+    labels: { [NAME_LABEL]: "a", [PART_OF_LABEL]: "shop" },
+  });
+  expect(inline.objects[3]).toMatchObject({ spec: { minReadySeconds: 6 } });
+});
+
+it("copies the request into the release and its revision", () => {
+  const { project } = releasing(
+    [],
+    { step: "Done" },
+    { removeOrphans: true, author: "ann", changes: ["a"], cause: "edit" },
+  );
+  const decision = accept({ project, history: [entry(1), entry(2)], rollbackTo: 1, skipped: ["db"] });
+  expect(checkpoint(decision)).toMatchObject({ kind: "Rollback", skipped: ["db"], removesOrphans: true });
+  expect(decision.status?.revisions?.at(-1)).toMatchObject({
+    revision: 1,
+    author: "ann",
+    changes: ["a"],
+    cause: "edit",
+  });
+});
+
+it("restarts the named workloads that have pods or are stopped, and records their last restarts", () => {
+  const stopped = workload("stopped", {}, { replicas: 0 });
+  stopped.metadata.annotations = { [STOPPED]: "1" };
+  const again = workload("again", {}, { template: { metadata: { annotations: { [RESTARTED_AT]: "before" } } } });
+  const members = [web, again, stopped, workload("idle", {}, { replicas: 0 }), job("task", true), workload("other")];
+  const restartServices = ["web", "again", "stopped", "idle", "task"];
+  const { project } = releasing([], { step: "Prune" }, { restartServices });
+  const release = checkpoint(accept({ project, live: live(members), version: version() }))!;
+  expect(release.baseline.restartedAt).toEqual({ web: "", again: "before", stopped: "" });
+  expect(release.changed).toEqual(["web", "again", "stopped"]);
+});
+
+it("skips a service of a first release without a form of it, and keeps the images of the others", () => {
+  const { project } = releasing([], {}, { skipServices: ["db"] });
+  const pins = { web: { reference: "a" } as Pin };
+  const recorded = withSkippedServices(project, { ...version(web, workload("db")), pins }, undefined);
+  expect(recorded).toEqual({ skipped: ["db"], version: { ...version(web), inactive: ["db"], pins } });
+});
+
+it.each([
+  ["differs only outside its pods", workload("web", {}, { minReadySeconds: 1 }), web, true],
+  [
+    "has no replicas in its file",
+    workload("web", {}, { replicas: 0 }),
+    { ...workload("web", {}, { replicas: 0 }), status: {} },
+    true,
+  ],
+  ["must lose its replicas", workload("web", {}, { replicas: 0 }), web, false],
+])("whether a revision is proven by a workload that %s", (_, object, before, expected) => {
+  expect(
+    isProven(
+      [{ object, before, after: object, result: "changed" }],
+      live([before], ...(before === web ? [pod("web")] : [])),
+    ),
+  ).toBe(expected);
 });

@@ -1,4 +1,4 @@
-import type { KubeObject } from "@trireme/api";
+import type { KubeObject, ProjectSpec } from "@trireme/api";
 import { ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { previousRevision } from "@trireme/release";
 import { expect, it } from "vitest";
@@ -6,19 +6,22 @@ import {
   ANSWERED,
   AUTOMATIC_ROLLBACK,
   BASELINE,
+  type Change,
   READY,
   SERVICE,
   after,
   checkpoint,
   deleted,
+  entry,
   job,
   member,
+  ofService,
   pod,
   releasing,
   result,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { type Attempt, decideApply, decideClear, decideOverdue, decidePlan, dueObjects } from "./apply.ts";
+import { type Attempt, decideApply, decideClear, decideOverdue, decidePlan, dueObjects, restartsOf } from "./apply.ts";
 
 const web = workload("web");
 const attempt = (object: KubeObject, outcome: Attempt["result"]): Attempt => ({
@@ -205,4 +208,98 @@ it("restarts a due task whose pod is missing, but not one that still runs", () =
   const attempts = ["evicted", "running", "done"].map((name) => attempt(workload(name), "unchanged"));
   const { patches } = decideApply({ ...state, project, attempts, pods: [pod("running")] });
   expect(patches?.map(({ object }) => object.metadata.name)).toEqual(["evicted"]);
+});
+
+it.each([
+  [59_999, undefined],
+  [60_000, "Return failed"],
+])("repeats a request for a minute while the API is unavailable: %d ms", (stepMs, expected) => {
+  const attempts = [attempt(web, "changed"), { ...attempt(web, "unavailable"), message: "down" }];
+  const state = { ...releasing([web], { hasSuperseded: true }), stepMs, attempts, members: [], pods: [] };
+  const problems = [{ id: "invalid-request", message: "down", kind: "Deployment", name: "web" }];
+  for (const decision of [decidePlan(state), decideApply(state)]) {
+    expect(decision.status && result(decision)).toBe(expected);
+    expect(decision.status?.problems ?? decision.recheckMs).toEqual(expected ? problems : 200);
+  }
+});
+
+it("gives a restart the time of its release, and its rollback the earlier times", () => {
+  const baseline = { ...BASELINE, restartedAt: { web: "before", db: "" } };
+  const timesOf = (change: object) => [
+    ...restartsOf(releasing([], { baseline, ...change }, { restartServices: ["web"] })),
+  ];
+  expect(timesOf({})).toEqual([["web", "1970-01-01T00:00:00.000Z"]]);
+  expect(timesOf(AUTOMATIC_ROLLBACK)).toEqual(Object.entries(baseline.restartedAt));
+});
+
+it("fails with the workload that has not restarted within two minutes", () => {
+  const state = releasing([web], { step: "Apply" });
+  const project = { ...state.project, status: { ...state.project.status, dueTasks: ["web"] } };
+  const at = (stepMs: number) =>
+    decideApply({ ...state, project, stepMs, attempts: [attempt(web, "unchanged")], pods: [] });
+  expect(result(at(120_000))).toBe("Verify");
+  expect(at(120_001).status?.problems).toMatchObject([{ id: "conflict", message: "web was not restarted" }]);
+});
+
+it.each<[string, object, number[], string[]]>([
+  ["an update", {}, [1, 2], []],
+  ["a return to an older revision", { kind: "Rollback" }, [2, 1], []],
+  ["a return to a newer revision", { kind: "Rollback" }, [1, 2], ["seed"]],
+])("the completed tasks without a Job that %s leaves due", (_, change, numbers, dueTasks) => {
+  const seed = job("seed", true);
+  const state = releasing([seed], { step: "Plan", ...change });
+  const revisions = numbers.map((number) => ({ ...entry(number), completedTasks: ["seed"] }));
+  const project = { ...state.project, status: { ...state.project.status, revisions } };
+  const decision = decidePlan({
+    ...state,
+    project,
+    attempts: [{ object: seed, result: "changed" }],
+    members: [],
+    pods: [],
+  });
+  expect([checkpoint(decision)?.omitted, decision.status?.dueTasks]).toEqual([["seed"], dueTasks]);
+});
+
+it.each<[Change, ProjectSpec, Attempt["result"], boolean]>([
+  [{}, {}, "replaced", true],
+  [{}, {}, "changed", true],
+  [{ baseline: { ...BASELINE, restartedAt: { web: "" } } }, { restartServices: ["web"] }, "unchanged", true],
+  [{ step: "Replan" }, {}, "changed", false],
+  [{ kind: "Rollback" }, {}, "changed", false],
+  [AUTOMATIC_ROLLBACK, {}, "replaced", false],
+])("only the first plan of a request is refused for a node that is down: %#", (change, spec, outcome, isRefused) => {
+  const selector = { matchLabels: ofService("web").labels };
+  const before = workload("web", {}, { selector });
+  const object = outcome === "unchanged" ? before : workload("web", { hostname: "new" }, { selector });
+  const conditions = [{ type: "Ready", status: "False", reason: "NodeNotReady" }];
+  const pods = [pod("web", { conditions }, { nodeName: "b", volumes: [{ hostPath: {} }] })];
+  const attempts = [{ object, before, after: object, result: outcome }];
+  const { status } = decidePlan({
+    ...releasing([object], { step: "Plan", ...change }, spec),
+    attempts,
+    members: [before],
+    pods,
+  });
+  expect(status?.problems?.map(({ id }) => id)).toEqual(isRefused ? ["node-down"] : undefined);
+});
+
+it.each([
+  ["has yet to run it", {}, ["Job/seed"], ["seed"]],
+  ["has run it", { "Job/seed": "stamp" }, [], []],
+])("replaces the Job of a due task in a release that %s", (_, stamps, obsolete, dueTasks) => {
+  const seed = job("seed", true);
+  const state = releasing([seed], { step: "Replan", stamps });
+  const revisions = [{ ...entry(2), completedTasks: ["seed"] }];
+  const project = { ...state.project, status: { ...state.project.status, revisions, dueTasks: ["seed"] } };
+  const decision = decidePlan({ ...state, project, attempts: [attempt(seed, "unchanged")], members: [seed], pods: [] });
+  expect([checkpoint(decision)?.obsolete, decision.status?.dueTasks]).toEqual([obsolete, dueTasks]);
+});
+
+it("counts a workload as changed if its dry run changes it, and gates no service that the release skips", () => {
+  const state = releasing([web, SERVICE, workload("db")], {
+    skipped: ["web"],
+    baseline: { ...BASELINE, endpoints: [ANSWERED] },
+  });
+  const decision = decidePlan({ ...state, attempts: [attempt(workload("db"), "changed")], members: [], pods: [] });
+  expect([checkpoint(decision)?.changed, decision.status?.gatedServices]).toEqual([["web", "db"], []]);
 });

@@ -15,7 +15,7 @@ import {
   workload,
 } from "../../../testing/project-fixture.ts";
 import type { Attempt } from "./apply.ts";
-import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
+import { dataRequest, decideBackup, decidePlanWithData, decideRestore, restoreGate } from "./data.ts";
 
 const db = (image: string): KubeObject => workload("db", { containers: [{ name: "db", image }] });
 const web = workload("web");
@@ -135,7 +135,19 @@ it("stops the changed services only for the switch of a restore, and applies the
 
 it("does not stop a StatefulSet that would take its claims along", () => {
   const owner = workload("db", {}, { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" } });
-  expect(plan([changed(owner)], WITH_DATA)?.step).toBe("Done");
+  const state = releasing([owner], { step: "Plan" }, WITH_DATA);
+  const { status } = decidePlanWithData({
+    ...state,
+    attempts: [changed(owner)],
+    members: [owner],
+    pods: [],
+    hasBackups: true,
+  });
+  expect(status).toMatchObject({
+    phase: "Failed",
+    message: "nothing was applied",
+    problems: [{ id: "data-at-risk", message: "stopping Deployment/db would delete its claims" }],
+  });
 });
 
 it("keeps no revision of a rollback whose restore has failed, so that an undo returns to the code that ran", () => {
@@ -149,4 +161,74 @@ it("keeps no revision of a rollback whose restore has failed, so that an undo re
   expect(decideRestore({ ...state, project: kept, request, members: [] }).status?.revisions).toEqual(ran);
   // This rollback has added no revision.
   expect(decideRestore({ ...state, request, members: [] }).status?.revisions).toHaveLength(2);
+});
+
+it("names its backup after the request, and lets the Project own its restore", () => {
+  const metadata = { name: "shop", uid: "abcdefgh", generation: 7 };
+  expect(dataRequest({ metadata, spec: {} })).toEqual({
+    metadata: { name: "before-release-abcde7" },
+    spec: { cause: "Release" },
+  });
+  expect(dataRequest({ metadata, spec: { restore: { name: "r", spec: { backup: "b" } } } })).toMatchObject({
+    metadata: { name: "r", ownerReferences: [{ kind: "Project", uid: "abcdefgh", controller: true }] },
+    spec: { backup: "b" },
+  });
+});
+
+it.each<[string, ProjectBackupVolume[], string]>([
+  ["Succeeded", [], "backup before-release-2 is taken (3 s)"],
+  [
+    "Failed",
+    [
+      { name: "a", snapshot: "s" },
+      { name: "b", reason: "NodeUnavailable" },
+    ],
+    "backup before-release-2 is taken (3 s), without b",
+  ],
+  ["Failed", [{ name: "b", reason: "NodeUnavailable" }], "b cannot be backed up"],
+])("reports a backup that has %s with %j, and does not count its time", (phase, volumes, message) => {
+  const request = { metadata: { name: "" }, spec: {}, status: { phase, volumes } };
+  const decision = decideBackup({ ...releasing([], { step: "Backup", startedAt: 1000 }), now: 4000, request });
+  expect([decision.status?.message, checkpoint(decision)?.startedAt]).toEqual([message, 4000]);
+});
+
+it("rolls back a superseded release if the backup of its successor is refused", () => {
+  const decision = decideBackup({ ...releasing([], { step: "Backup", hasSuperseded: true }), request: "quota" });
+  expect(result(decision)).toBe("Return failed");
+  expect(decision.status?.problems).toMatchObject([
+    { id: "backup-failed", message: expect.stringMatching(/: quota$/) },
+  ]);
+});
+
+const STOPPED = "the services that differ are stopped; run the command again, or `tri up`";
+
+it.each<[ProjectRestoreStatus, number, object | undefined]>([
+  [{ phase: "Failed", reason: "Cancelled" }, 0, { phase: "Interrupted", problems: [{ id: "interrupted" }] }],
+  [{ phase: "Failed", reason: "Cancelled", step: "Switching" }, 0, { phase: "Failed", message: STOPPED }],
+  [{ phase: "Failed", message: "why" }, 0, { problems: [{ id: "backup-failed", message: "the restore failed: why" }] }],
+  [{ phase: "Succeeded", message: "done" }, 0, { message: "done", revisions: [entry(1, "good"), { restored: true }] }],
+  [{ step: "Waiting", message: "50%" }, 400_000, { message: "50%", release: { startedAt: 400_000 } }],
+  [{ step: "Waiting" }, 300_000, undefined],
+  [{ step: "Waiting" }, 300_001, { message: STOPPED, problems: [{ message: "web is still terminating" }] }],
+])("the status beside the restore %j after %d ms", (status, now, expected) => {
+  const state = releasing([web], { step: "Restore", stopping: ["Deployment/web"] }, WITH_DATA);
+  const decision = decideRestore({
+    ...state,
+    now,
+    request: { metadata: { name: "r" }, spec: {}, status },
+    members: [web],
+  });
+  expect({ status: decision.status }).toMatchObject({ status: expected });
+});
+
+it.each<[Change, string, string]>([
+  [{ step: "Restore" }, "r", "Open"],
+  [{ step: "Restore", stopping: [] }, "r", "Closed"],
+  [{ step: "Restore" }, "other", "Cancelled"],
+  [{ step: "Done" }, "r", "Cancelled"],
+])("the gate of a release with %j for the restore %s is %s", (change, name, gate) => {
+  expect([restoreGate(releasing([], change, WITH_DATA).project, name), restoreGate(undefined, name)]).toEqual([
+    gate,
+    "Cancelled",
+  ]);
 });

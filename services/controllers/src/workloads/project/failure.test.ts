@@ -1,8 +1,10 @@
+import type { ProjectRevision, ProjectSpec } from "@trireme/api";
 import { holdingsBefore } from "@trireme/release";
 import { expect, it } from "vitest";
 import {
   AUTOMATIC_ROLLBACK,
   BASELINE,
+  type Change,
   ROLLBACK,
   checkpoint,
   entry,
@@ -12,7 +14,7 @@ import {
   version,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { decideReturn, decideUnreadable, fail } from "./failure.ts";
+import { decideReturn, decideUnreadable, fail, migrationWarnings } from "./failure.ts";
 
 it.each([
   ["an update", {}, {}, "Return failed"],
@@ -58,7 +60,8 @@ it("a rollback keeps the number of its target, and lacks the services that were 
   const target = { ...entry(1, "good"), version: version(workload("web"), workload("removed")) };
   const decision = decideReturn({ ...releasing([]), target, members: [] });
   expect(checkpoint(decision)).toMatchObject({ source: source(1), returnsTo: 1, skipped: ["removed"] });
-  expect([result(decision), decision.status?.revisions?.at(-1)?.revision]).toEqual(["Plan", 1]);
+  expect(result(decision)).toBe("Plan");
+  expect(decision.status?.revisions?.at(-1)).toMatchObject({ ...source(1), revision: 1, cause: "rollback to 1" });
 });
 
 it("a rollback does not separate a service from its data", () => {
@@ -125,4 +128,76 @@ it.each([
   expect(result(fail({ ...state, project: { ...state.project, status: { revisions } } }, [], { services }))).toBe(
     expected,
   );
+});
+
+const KEEP = { onFailure: "Keep" };
+const RESTORES = "`tri rollback shop --to-revision 1` restores the last good version";
+const REMAINS = { source: source(2), revision: 2, working: [], others: [], tasks: [] };
+
+it.each<[Change, ProjectSpec, string]>([
+  [{}, KEEP, `the release stays in place; ${RESTORES}`],
+  [
+    { held: ["web"], deferred: ["Ingress/web"] },
+    KEEP,
+    `the release stays in place; the next apply updates web, the hosts and ports; ${RESTORES}`,
+  ],
+  [{ hasSwitched: true }, {}, `nothing was rolled back, because the new pods have passed; ${RESTORES}`],
+  [{ kind: "Reinstatement", finalMessage: "it stays" }, {}, "it stays"],
+  [ROLLBACK, { restore: { name: "r" } }, "the rollback to revision 2 has failed; see `tri why -p shop`"],
+  [ROLLBACK, {}, "the rollback to revision 2 has failed; apply a corrected version"],
+  [{ ...AUTOMATIC_ROLLBACK, remains: REMAINS }, {}, "the rollback to revision 1 failed as well; see `tri why -p shop`"],
+  [
+    { ...AUTOMATIC_ROLLBACK, remains: { ...REMAINS, tasks: ["a"] } },
+    {},
+    "the rollback to revision 1 failed as well; the task a may have changed the data: apply a corrected version",
+  ],
+])("a failure of %j with %j says what is left to do", (change, spec, message) => {
+  expect(fail(releasing([], change, spec), []).status).toMatchObject({ phase: "Failed", message });
+});
+
+it("names the revision that a failed rollback has left only if a service is down without it", () => {
+  const state = releasing([], { ...ROLLBACK, baseline: { ...BASELINE, running: ["web", "db"] } });
+  const messageWith = (name: string) => {
+    const services = [{ name, kind: "Deployment", phase: "ready", ready: 0, desired: 1, status: "" }];
+    return fail(state, [], { services }).status?.message;
+  };
+  expect(messageWith("web")).toMatch(/; `tri rollback shop --to-revision 1` starts what ran before$/);
+  expect(messageWith("db")).toMatch(/apply a corrected version$/);
+});
+
+it("returns to no revision that cannot be read", () => {
+  expect(decideReturn({ ...releasing([], { step: "Return" }), target: "why", members: [] }).status).toMatchObject({
+    phase: "Failed",
+    message: "nothing was rolled back, because the return to revision 1 is not safe",
+    problems: [{ id: "invalid-request", message: "why" }],
+  });
+});
+
+it.each([
+  [3, "Verify"],
+  [2, "Failed failed"],
+])(
+  "an automatic rollback continues if a new spec cannot be read, but not its own version: %d",
+  (generation, expected) => {
+    const state = releasing([], AUTOMATIC_ROLLBACK);
+    const project = { ...state.project, metadata: { name: "shop", generation } };
+    const decision = decideUnreadable({ ...state, project, reason: "why" });
+    expect(result(decision)).toBe(expected);
+    expect(decision.status?.problems).toMatchObject([{ message: "the version cannot be used: why" }]);
+  },
+);
+
+it.each<[string, Change, Partial<ProjectRevision>, string[], string?]>([
+  ["lacks a task", ROLLBACK, {}, [], "added"],
+  ["omits a changed task", { ...ROLLBACK, omitted: ["migrate"] }, {}, [], "migrate, added"],
+  ["omits a task that is due", { ...ROLLBACK, omitted: ["migrate"] }, {}, ["migrate"], "added"],
+  ["has restored the data", ROLLBACK, { restored: true }, []],
+  ["goes to a newer revision", ROLLBACK, { revision: 3 }, []],
+  ["is automatic", AUTOMATIC_ROLLBACK, {}, []],
+])("the warning of migrated data after a rollback that %s", (_, change, target, dueTasks, tasks?) => {
+  const state = releasing([workload("migrate")], change);
+  const revisions = [entry(1), { ...entry(2), completedTasks: ["migrate", "added"] }, { ...entry(1), ...target }];
+  const warnings = migrationWarnings({ ...state, project: { ...state.project, status: { dueTasks, revisions } } });
+  const text = `the task ${tasks} of revision 2 may have changed the data; if revision 1 fails on it, apply a corrected version`;
+  expect(warnings).toEqual(tasks ? [text] : []);
 });

@@ -4,6 +4,8 @@ import { expect, it } from "vitest";
 import {
   AUTOMATIC_ROLLBACK,
   BASELINE,
+  type Change,
+  ROLLBACK,
   deleted,
   live,
   member,
@@ -118,4 +120,52 @@ it("makes read-only only the project's own folders, and none that is written", (
   const folders = [folder("own", "shop"), folder("foreign", "blog"), folder("written", "shop")];
   const decision = decidePrune({ ...releasing([writer]), live: live([writer]), controllerRevisions: [], folders });
   expect(decision.readOnlyFolders).toEqual(["own"]);
+});
+
+it.each<[Change, string[], string]>([
+  [{ omitted: ["seed"] }, ["seed"], "revision 2 is running"],
+  [ROLLBACK, [], "revision 2 is running"],
+  [{ ...ROLLBACK, omitted: ["seed"] }, [], "revision 2 is running; tasks left out: seed"],
+  [
+    { ...AUTOMATIC_ROLLBACK, omitted: ["seed"] },
+    ["seed"],
+    "shop was rolled back to revision 1, which is running; volumes keep their content; tasks left out: seed; the next apply runs seed",
+  ],
+])("names the omitted tasks only after a rollback: %j", (change, dueTasks, message) => {
+  const state = releasing([web], change);
+  const project = { ...state.project, status: { ...state.project.status, dueTasks } };
+  expect(prune({ ...state, project }, [web]).status?.message).toBe(message);
+});
+
+it("repeats a deletion for a minute after the timeout, and then cleans up nothing more", () => {
+  const pins = [{ name: "a", to: "spare" }] as const;
+  const at = (stepMs: number, ...members: KubeObject[]) =>
+    decidePrune({
+      ...releasing([], {}, { deleteVolumes }),
+      stepMs,
+      live: live(members),
+      controllerRevisions: [],
+      pins,
+    });
+  expect([result(at(360_000, claim("a"))), result(at(360_001, claim("a")))]).toEqual(["Succeeded", "Failed"]);
+  expect([at(359_999).pins, at(360_000).pins]).toEqual([pins, undefined]);
+});
+
+it("records the volumes, hosts and images that remain, and keeps the earlier warnings", () => {
+  const running = (name: string, image: string) => workload(name, { containers: [{ image }] });
+  const rules = ["b.test", "a.test"].map((host) => ({ host, http: { paths: [{ path: "/" }] } }));
+  const objects = [
+    running("a", "z"),
+    running("b", "y"),
+    running("c", "z"),
+    member("Ingress", "a", {}, { spec: { rules } }),
+  ];
+  const state = releasing(objects);
+  const project = { ...state.project, status: { ...state.project.status, warnings: ["no backup"] } };
+  expect(prune({ ...state, project }, [...objects, claim("b"), claim("a")]).status).toMatchObject({
+    volumes: ["a", "b"],
+    hosts: ["a.test", "b.test"],
+    images: ["y", "z"],
+    warnings: ["no backup"],
+  });
 });

@@ -1,5 +1,5 @@
 import type { KubeObject, ProjectSpec } from "@trireme/api";
-import { DEPENDS_ON, MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { DEPENDS_ON, MOVE_STATE, ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { deleted, entry, member, result, workload } from "../../../testing/project-fixture.ts";
 import { type Removing, decideRemove } from "./remove.ts";
@@ -9,6 +9,22 @@ function remove(members: KubeObject[], spec: ProjectSpec = {}, change: Partial<R
   const project = { metadata: { name: "shop", generation: 2 }, spec: { timeoutSeconds: 300, ...spec }, status };
   return decideRemove({ project, members, pods: [], history: [], secrets: [], now: 0, stepMs: 0, ...change });
 }
+
+it.each([[{ phase: "Succeeded", observedGeneration: 2 }], [{ phase: "Removing", observedGeneration: 1 }], [undefined]])(
+  "records the removal before it deletes anything, and forgets the completed tasks: %j",
+  (status) => {
+    const project = {
+      metadata: { name: "shop", generation: 2 },
+      spec: { skipServices: ["kept"] },
+      ...(status && { status }),
+    };
+    const history = [{ ...entry(1), completedTasks: ["kept", "seed"] }];
+    const decision = remove([workload("web")], {}, { project, history });
+    const revisions = [{ completedTasks: ["kept"] }];
+    expect(decision.status).toMatchObject({ phase: "Removing", observedGeneration: 2, revisions, folders: [] });
+    expect([deleted(decision), decision.status?.conditions?.[0]?.status]).toEqual([[], "False"]);
+  },
+);
 
 const claim = (name: string) => member("PersistentVolumeClaim", name);
 
@@ -58,4 +74,12 @@ it("marks the images as spare, unless a service remains", () => {
   const pins = [{ name: "web:1", digest: "" }];
   expect(remove([], {}, { pins }).pins).toEqual([{ name: "web:1", to: "spare" }]);
   expect(remove([workload("other")], { skipServices: ["other"] }, { pins }).pins).toEqual([]);
+});
+
+it("ends with the volumes that it has kept, and marks an anonymous one as an orphan first", () => {
+  const foreign = member("ConfigMap", "foreign", { managedFields: [] });
+  expect(remove([claim("data"), foreign]).status).toMatchObject({ phase: "Removed", volumes: ["data"], revisions: [] });
+  const marked = (source: string) => ({ annotations: { [VOLUME_ANNOTATIONS.source]: source } });
+  const object = member("PersistentVolumeClaim", "cache", marked("anonymous:web"));
+  expect(remove([object, claim("data")]).patches).toEqual([{ object, body: { metadata: marked(ORPHANED_VOLUME) } }]);
 });

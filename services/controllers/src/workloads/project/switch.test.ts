@@ -1,5 +1,6 @@
 /** Goal: a host moves only once its new service has passed. Method: run the pure steps of a move from `web` to `front`. */
 import type { KubeObject } from "@trireme/api";
+import { HOST_IP } from "@trireme/contracts";
 import { idOf, storedRelease } from "@trireme/release";
 import { expect, it } from "vitest";
 import {
@@ -68,6 +69,12 @@ it("moves a host at once if its service must stop before its successor starts", 
   expect(release.deferred).toBeUndefined();
 });
 
+it("takes a scheduled service that becomes a server for such a successor, but no service that runs already", () => {
+  const deferredBeside = (old: KubeObject) => replacing([...writer("web"), old], writer("front")).deferred;
+  const scheduled = member("CronJob", "front", ofService("front"), { spec: { jobTemplate: workload("front") } });
+  expect([deferredBeside(scheduled), deferredBeside(workload("front"))]).toEqual([undefined, WAITING.deferred]);
+});
+
 it("gives such a successor no host at once below which the restricted path of another service waits", () => {
   const admin = [service("admin"), workload("admin"), ingress("admin", "/admin", OFFICE)];
   const release = replacing(writer("web", ingress("web", "/admin", OFFICE)), [...writer("front"), ...admin]);
@@ -92,6 +99,16 @@ it.each([
   const observed = { live: live(workloads, pod("front", front), pod("web", web)), visits: [], logs: new Map() };
   const decision = decideVerify({ ...state, ...observed, tracked: [] });
   assertRules(state.project, decision);
+  expect(result(decision)).toBe(expected);
+});
+
+it.each([
+  ["an unchanged target has not passed", { ...workload("front"), status: {} }, "Verify"],
+  ["an unchanged target was deleted", workload("other"), "Interrupted"],
+])("does not switch while %s", (_, front, expected) => {
+  const stamps = { "Deployment/front": stamp(workload("front")) };
+  const state = releasing(OBJECTS, { ...WAITING, changed: [], stamps });
+  const decision = decideVerify({ ...state, live: live([front]), visits: [], logs: new Map(), tracked: [] });
   expect(result(decision)).toBe(expected);
 });
 
@@ -137,6 +154,14 @@ it("gives the proxies 6 s after the last write of a host", () => {
 it("waits neither for a published port, nor for ever for a host that each write changes", () => {
   expect(endOfSwitch(["changed"], ["Service/front"])).toBe(0);
   expect(endOfSwitch(["changed"])).toBe(66);
+});
+
+it("switches a published port, but leaves a node port to the next plan", () => {
+  const publishing = (name: string, type: string) =>
+    member("Service", name, { annotations: { [HOST_IP]: "0.0.0.0" } }, { spec: { type } });
+  const objects = [publishing("a", "LoadBalancer"), publishing("b", "NodePort"), service("c"), ingress("d")];
+  const state = releasing(objects, { deferred: ["Service/a", "Service/b", "Service/c"], step: "Switch" });
+  expect(dueRoutes(state, []).map(idOf)).toEqual(["Service/a"]);
 });
 
 it("deletes a restricted route after the open route of its host", () => {

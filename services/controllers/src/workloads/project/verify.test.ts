@@ -22,7 +22,7 @@ import {
   result,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { decideGates, doubtfulSites, reportUnchecked } from "./endpoints.ts";
+import { decideGates, doubtfulSites, dueSites, reportUnchecked, requiredGrade, workingEndpoints } from "./endpoints.ts";
 import { type Probed, decideVerify, dueProbes, stamp } from "./verify.ts";
 
 const web = workload("web");
@@ -255,4 +255,93 @@ it.each([
   const state = releaseOf(all, pods, 503, { changed: ["web", "app"] });
   const { tracked } = decideVerify(state);
   expect(result(decideVerify({ ...state, tracked, stepMs: 60_000 }))).toBe(expected);
+});
+
+it.each<[Change, object, string, RegExp | undefined]>([
+  [{}, {}, "web did not", /^correct the service/],
+  [{}, { onFailure: "Keep" }, "web did not", /^see `tri why/],
+  [ROLLBACK, { rollbackTo: 3 }, "in revision 3, web did not", undefined],
+  [AUTOMATIC_ROLLBACK, {}, "in revision 1, web did not", undefined],
+])("the problem of a failure with %j and %j refers only to what exists", (change, spec, start, fix) => {
+  const state = observed(pod("web", {}), change, { ...web, status: {} } as KubeObject);
+  const { status } = decideVerify({ ...state, project: { ...state.project, spec }, stepMs: 301_000 });
+  const [problem] = status!.problems!;
+  expect([problem!.message.slice(0, start.length), problem!.fix]).toEqual([start, fix && expect.stringMatching(fix)]);
+  expect(status?.services).toMatchObject([{ name: "web", phase: "starting" }]);
+});
+
+it("names the service of a release that is interrupted, or that stays since the service was broken before", () => {
+  const deletedWeb = decideVerify(observed(pod("web"), {}, workload("other")));
+  expect(deletedWeb.status?.problems).toMatchObject([{ id: "conflict", kind: "Deployment", name: "web" }]);
+  const broken = observed(pod("web", BROKEN), { changed: [], baseline: { ...BASELINE, unready: ["web"] } });
+  expect(decideVerify(broken).status).toMatchObject({
+    message: expect.stringMatching(/^nothing was rolled back, because web did not work before this release either/),
+    problems: [{ name: "web" }],
+  });
+});
+
+it("ends a reinstatement as failed although its services are ready", () => {
+  const { status } = decideVerify(observed(pod("web"), { kind: "Reinstatement", finalMessage: "it stays" }));
+  expect(status).toMatchObject({ phase: "Failed", message: "it stays", services: [{ phase: "ready" }] });
+});
+
+it("lists the services in the order of the version, and a task as due until it has completed", () => {
+  const state = releaseOf([job("done", true), job("open", false), web], [pod("web")], 200);
+  const project = { ...state.project, status: { ...state.project.status, dueTasks: ["done", "open"] } };
+  const { status } = decideVerify({
+    ...state,
+    project,
+    live: { ...state.live, members: state.live.members.toReversed() },
+  });
+  expect([status?.services?.map(({ name }) => name), status?.dueTasks]).toEqual([["done", "open", "web"], ["open"]]);
+});
+
+it("blames a wrong response on the service whose pod gave it, also on a skipped one in front of the change", () => {
+  const state = releaseOf([web, workload("app")], [pod("web"), pod("app")], 500, {
+    skipped: ["web"],
+    changed: ["app"],
+    stamps: { "Deployment/app": stamp(workload("app")) },
+  });
+  const statuses = decideVerify(state).status?.services?.map(({ status }) => status);
+  expect(statuses).toEqual(["HTTP 500 at localhost:80/", "Running"]);
+});
+
+it.each([
+  ["a backend", "app", ["Verify", "Prune good"]],
+  ["the site itself", "web", ["Prune good", "Prune good"]],
+])("trusts a good response 2 s after the start of %s only if no old backend can have given it", (_, name, expected) => {
+  const state = releaseOf([web, workload("app")], [pod("web"), pod("app")], 200, { changed: [name] });
+  const tracked = decideVerify(state).tracked.map((one) => ({ ...one, memory: { unreadyAt: 5000 } }));
+  expect([6999, 7000].map((stepMs) => result(decideVerify({ ...state, tracked, stepMs })))).toEqual(expected);
+});
+
+it.each([
+  ["only has to stay ready", pod("web"), ["web"]],
+  ["has no ready pod", pod("web", {}), []],
+])("counts a service that %s as working when another one fails", (_, own, working) => {
+  const all = [{ ...web, status: {} } as KubeObject, workload("worker")];
+  const state = releaseOf(all, [own, pod("worker", BROKEN)], 200);
+  expect(decideVerify(state).status?.release).toMatchObject({ remains: { working } });
+});
+
+it("records the sites that have answered or refused, and requires as much of the same path on another host", () => {
+  const [site] = sitesOf([SERVICE]);
+  const [request] = probesOf(pod("web"), [site!]);
+  const endpoints = workingEndpoints([200, 404, 500, 0].map((status) => visited(request!, status)));
+  expect(endpoints).toEqual([ANSWERED, { ...ANSWERED, grade: GRADE.refusal }]);
+  const others = [{ host: "old" }, { host: "old", port: 81 }, { host: "old", service: "old" }, { path: "/old" }];
+  expect(others.map((one) => requiredGrade(request!, [{ ...ANSWERED, ...one }]))).toEqual([GRADE.answer, 0, 0, 0]);
+  expect(reportUnchecked([visited(request!, 200)])).toEqual({});
+});
+
+it("requests an internal port only if its service changes, or if it has responded", () => {
+  const internal = { ...SERVICE, spec: { selector: ofService("web").labels, ports: [{ port: 80 }] } };
+  const objects = [web, internal];
+  const found = [
+    dueSites(objects, []),
+    dueSites(objects, ["web"]),
+    dueSites(objects, [], [ANSWERED]),
+    dueSites([SERVICE], []),
+  ];
+  expect(found.map(({ length }) => length)).toEqual([0, 1, 1, 1]);
 });
