@@ -123,6 +123,22 @@ it("continues from the folder that a person chooses, and keeps the other for goo
   expect(resolveConflict(conflict, reported("third"))).toBeUndefined();
 });
 
+it("ends the standbys if a person rejects the folders of two, since the rest could elect no primary", () => {
+  const members = ["home", "a", "b"].map((node) => ({ node, token: node, hasCopy: true as const }));
+  const saved = x.withGeneration(SAVED, { id: "g", workload: "db", members, phase: "Running" });
+  const chooseHome = (...standbys: Node[]): PersistentVolume => {
+    const nodes = [reported("home"), ...standbys];
+    return resolveConflict(decide(nodes, decide(nodes, saved), x.OUTAGE_MS), reported("home"))!;
+  };
+  for (const second of [reported("b", 6), silent("b")]) {
+    const volume = chooseHome(reported("a", 6), second);
+    expect([isServed(volume), x.generationOf(volume)]).toEqual([true, undefined]);
+    expect([stateOf(volume, "home", 4), stateOf(volume, "home", 6)]).toEqual(["Continued", "Continued"]);
+    expect([stateOf(volume, "a", 6), stateOf(volume, "b", 4)]).toEqual(["Unknown", "Unknown"]);
+  }
+  expect(x.generationOf(chooseHome(reported("a", 6), reported("b")))?.id).toBe("g");
+});
+
 it("keeps a conflict after the removal of the node with the newer folder", () => {
   const conflict = decide([reported("home"), reported("other", 5)]);
   expect(decide([reported("home")], conflict)).toBe(conflict);

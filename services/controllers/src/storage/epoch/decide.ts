@@ -17,7 +17,7 @@ import {
   standbyNodesOf,
   withRecord,
 } from "@trireme/contracts";
-import { adoptFolder, confirmed } from "./raise.ts";
+import { adoptFolder, confirmed, raiseEpoch } from "./raise.ts";
 
 /** Bounds the nodes that a record and its messages name. */
 const MAX_NAMED = 8;
@@ -121,5 +121,16 @@ export function resolveConflict(volume: PersistentVolume, node: Node): Persisten
   const revision = Number(volume.metadata.resourceVersion);
   const folder = check.newer?.find((one) => one.node === node.metadata.name);
   if (folder !== undefined) return confirmed(adoptFolder(volume, node, folder.epoch), revision);
-  return node.metadata.name === homeOf(volume) ? confirmed(volume, revision) : undefined;
+  return node.metadata.name === homeOf(volume) ? confirmed(rejectNewer(volume, node, check), revision) : undefined;
+}
+
+/**
+ * Continues from the home's folder. An election needs all members but one, so the generation ends if two standbys may
+ * lose their folders. A single report ends none, since it may be false, and a standby may have the last commits.
+ */
+function rejectNewer(volume: PersistentVolume, home: Node, { newer = [], waitingFor = [] }: Check): PersistentVolume {
+  const doubtful = [...newer.map(({ node }) => node), ...waitingFor];
+  if (standbyNodesOf(volume).filter((name) => doubtful.includes(name)).length < 2) return volume;
+  // The home may have missed its report, so its folder continues with the recorded epoch or with the reported one.
+  return adoptFolder(raiseEpoch(volume, { outcome: "Continued" }), home, newer[0]!.epoch);
 }
