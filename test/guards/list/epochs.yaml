@@ -59,6 +59,9 @@
     - it: on another node to a person
       code: "return isContested ?"
       without: "return false ?"
+    - it: only once it is retained
+      code: "|| mayBeBoundAgain(volume, revision)"
+      without: ""
     - it: adopts no stamp that a switch
       code: "&& !activeReplacementOf(volume)"
       without: ""

@@ -66,6 +66,9 @@
     - it: none that a claim or a pod has
       code: inUse.has(path)
       without: "false"
+    - it: none that a claim or a pod has
+      code: mayBeBoundAgain(volume, live.revision)
+      without: "false"
 - file: services/controllers/src/storage/persistentvolume/start-replacement.ts
   destroys: the content of volumes, and their pods
   test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts

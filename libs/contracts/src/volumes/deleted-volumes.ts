@@ -6,6 +6,7 @@ import {
   VOLUME_DISCARDED,
   VOLUME_RELEASED_AT,
 } from "@trireme/api";
+import { isRestoredBetween } from "../restore-gap.ts";
 
 /** Distinguishes namespaces of the same name. It stays the same if the deletion of a namespace is undone. */
 export function namespaceIdentity({ metadata }: KubeObject): string {
@@ -32,4 +33,12 @@ export const keptPhaseOf = (spec: PersistentVolume["spec"]): string =>
 export function isKeptForUndo({ metadata, spec, status }: PersistentVolume): boolean {
   const isReleased = status?.phase === keptPhaseOf(spec) && metadata.annotations?.[VOLUME_RELEASED_AT] !== undefined;
   return isReleased && spec.persistentVolumeReclaimPolicy === "Delete";
+}
+
+/**
+ * Whether an undo may have bound a kept volume after the backup from which the cluster was restored. The controller then
+ * retains the volume. Until it has, nothing else may discard the volume, or hide the restore by a write to it.
+ */
+export function mayBeBoundAgain(volume: PersistentVolume, revision: number): boolean {
+  return isKeptForUndo(volume) && isRestoredBetween(Number(volume.metadata.resourceVersion), revision);
 }

@@ -151,6 +151,17 @@ it("checks a volume that was saved before its first confirmation", () => {
   expect(isServed(decide([reported("home"), reported("other", 1)], saved))).toBe(false);
 });
 
+it("writes to the kept volume of a deleted claim only once it is retained, since a write hides the restore", () => {
+  const annotations = { [x.VOLUME_RELEASED_AT]: "2026-01-01T00:00:00Z" };
+  const saved = (persistentVolumeReclaimPolicy: string): PersistentVolume => ({
+    metadata: { ...SAVED.metadata, annotations, resourceVersion: "5" },
+    spec: { ...SAVED.spec, persistentVolumeReclaimPolicy },
+    status: { ...SAVED.status, phase: "Released" },
+  });
+  expect(decide([reported("home")], saved("Delete"))).toEqual(saved("Delete"));
+  expect(isServed(decide([reported("home")], saved("Retain")))).toBe(true);
+});
+
 it("finds no conflict in a switch that the restored record has not completed", () => {
   const volume = x.withRecord(SAVED, { operation: { phase: "Switching", node: "other" } as x.Replacement });
   expect(x.recordOf(decide([reported("home"), reported("other", 5)], volume)).check?.phase).toBe("Waiting");

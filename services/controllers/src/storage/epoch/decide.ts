@@ -12,6 +12,7 @@ import {
   isPinned,
   isRestoredBetween,
   mayAdopt,
+  mayBeBoundAgain,
   newerFolderOn,
   recordOf,
   standbyNodesOf,
@@ -36,7 +37,7 @@ type Check = NonNullable<VolumeData["check"]>;
 export function decideEpoch(observed: Observed): PersistentVolume | undefined {
   const { revision, volume } = observed;
   const { check, confirmedRevision } = recordOf(volume);
-  if (!isPinned(volume)) return undefined;
+  if (!isPinned(volume) || mayBeBoundAgain(volume, revision)) return undefined;
   if (isConfirmed(observed)) {
     if (confirmedRevision === undefined)
       return volume.status?.phase === "Bound" ? confirmed(volume, revision) : undefined;

@@ -12,10 +12,10 @@ import {
 } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, homeOf, isKeptForUndo } from "@trireme/contracts";
+import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, homeOf, isKeptForUndo, mayBeBoundAgain } from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
-import { localPathOf } from "./claims.ts";
+import { localPathOf, readVolume } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
 import { removeTree } from "./mounts.ts";
 import type { Volumes } from "./volumes.ts";
@@ -100,6 +100,9 @@ export class Reclaimer {
       // The precondition excludes a concurrent undo, and the annotation a later one.
       const body = { metadata: { uid, resourceVersion, annotations: { [VOLUME_DISCARDED]: "true" } } };
       try {
+        // The cache may be from before a restore of the cluster's state.
+        const live = await readVolume(client, name);
+        if (live === undefined || mayBeBoundAgain(volume, live.revision)) continue;
         assertRemovable(volume);
         await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
         await this.removeDirectory(volume, path);
