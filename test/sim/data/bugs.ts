@@ -182,6 +182,10 @@ export const BUGS: readonly Bug<Profile>[] = [
     "return tookPart ?",
     "return true ?",
   ),
+  {
+    name: "fail over to a copy from before a restore",
+    changes: [{ file: `${CONTROLLERS}/epoch/raise.ts`, from: "fresh: undefined, ", to: "" }],
+  },
   // These two also lack the assertion that would refuse them, so that the oracle has to find them.
   {
     name: "free a full disk of the volumes of a stopped project",

@@ -1,6 +1,6 @@
 import nodeCrypto from "node:crypto";
 import { podSpecOf } from "@trireme/api";
-import { createPrng, sleep, within } from "@trireme/base";
+import { createPrng, pollUntil, sleep, within } from "@trireme/base";
 import { backUpProject } from "@trireme/operations";
 import { listMembers, startStopped, stopWorkloads } from "@trireme/release";
 import { VirtualTime } from "@trireme/simulator";
@@ -23,14 +23,16 @@ import {
   operationOf,
 } from "./matrix.ts";
 import { type Outcome, perform, release } from "./operations.ts";
-import { settle } from "./oracle.ts";
+import { isServed, settle } from "./oracle.ts";
 import { type Project, claimsOf, generateProjects } from "./projects.ts";
-import { World } from "./world.ts";
+import { PATIENT, World } from "./world.ts";
 
 /** Every operation must end in this time, also while a machine is down. */
 const OPERATION_MS = 900_000;
 /** The multiples of this seed end with a stopped project. It has no common divisor with the lengths of the matrix. */
 const STOP_EVERY = 7;
+/** The same for a restore after which a machine is lost. */
+const RESTORE_EVERY = 11;
 const CLEANUP_MS = 6000;
 /** The operations that another user runs at the same time, on any project. */
 const CONCURRENT = ["backup", "release"] as const;
@@ -114,6 +116,20 @@ class Run {
     const [kept] = [...world.ledger.stranded, ...world.ledger.remainders];
     if (kept !== undefined) await this.complete("the cleanup", this.cleanUp(kept.machine));
     if (seed % STOP_EVERY === 0) await this.complete("the stop", this.stopAndStart(pick(prng, world.projects)));
+    if (seed % RESTORE_EVERY !== 0) return;
+    await this.complete("the last restore", this.restoreAndLose());
+    world.bringBack();
+    await settle(world);
+  }
+
+  /** Loses the machine of a restored volume with `max_loss` before its next copy, which few random faults do. */
+  private async restoreAndLose(): Promise<true> {
+    const { world } = this;
+    const { claims = [], project } = world.services().find(({ service }) => service.protection === "max_loss") ?? {};
+    if (project === undefined || (await perform(world, "restore", project, () => {})) === "failed") return true;
+    await pollUntil(() => claims.every((claim) => isServed(world, claim)), PATIENT);
+    world.lose(world.homeOf(claims[0]!)!, "power");
+    return true;
   }
 
   /** Makes a machine delete all that it may. The rows that no pod uses must outlast that. */
