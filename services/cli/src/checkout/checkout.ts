@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { tryProgramSync } from "@trireme/system";
 import { repoRoot } from "../shared/host/programs.ts";
-import { type TargetName, isStale } from "./targets.ts";
+import { TARGETS, type TargetName, isStale } from "./targets.ts";
 
 const BUILDER = "services/cli/src/checkout/build.ts";
 
@@ -23,4 +23,9 @@ export function ensureBuilt(...names: TargetName[]): void {
   const locked = tryProgramSync(["flock", repoRoot(), ...builder], options);
   const { code } = locked.error === undefined ? locked : tryProgramSync(builder, options);
   if (code !== 0) process.exit(1);
+}
+
+/** Builds a target again if it is stale, unless the checkout has never needed it. */
+export function renewBuilt(name: TargetName): void {
+  if (existsSync(join(repoRoot(), TARGETS[name].output))) ensureBuilt(name);
 }

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { createProgress } from "../shared/progress.ts";
+import { renewBuilt } from "./checkout.ts";
 import { isStale, stampFile } from "./targets.ts";
 import { INSTALL, missingWithoutApt } from "./install.ts";
 import { runStep } from "./step.ts";
@@ -179,6 +180,17 @@ it("keeps a target stale until its build succeeds", () => {
     // The bundles are stale, so the script `tri` must not skip the build.
     expect(existsSync(join(root, ".build/built-from.txt"))).toBe(false);
   }
+});
+
+it("renews a target only if the checkout has built it before", () => {
+  vi.stubEnv("TRIREME_ROOT", root);
+  write("services/cli/src/checkout/build.ts", `import ${JSON.stringify(join(import.meta.dirname, "build.ts"))};`);
+  write("deploy/patroni/build.ts");
+  renewBuilt("patroni");
+  expect(existsSync(stampFile("patroni"))).toBe(false);
+  write(".build/patroni/images.tar");
+  renewBuilt("patroni");
+  expect(existsSync(stampFile("patroni"))).toBe(true);
 });
 
 describe("the installation of packages", () => {

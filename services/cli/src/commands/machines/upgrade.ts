@@ -26,7 +26,7 @@ import { upgradeHost } from "../../shared/host/upgrade-host.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "../options/cluster-option.ts";
 import { cgroupOption } from "./machine.ts";
-import { ensureBuilt } from "../../checkout/checkout.ts";
+import { ensureBuilt, renewBuilt } from "../../checkout/checkout.ts";
 import { provideRuntime } from "../../checkout/runtime.ts";
 
 const HELP = `
@@ -62,6 +62,8 @@ export function upgradeCommand(): Command {
     else requireControl(cluster);
     await provideRuntime(progress);
     if (isMachine ? isNode(readHostFile(dataDir)!) : findCluster(cluster)?.nodes.length) ensureBuilt("images");
+    // Otherwise a member that restarts would get the Patroni of the previous version.
+    renewBuilt("patroni");
     if (file !== undefined) {
       const tri = await progress.step(`install ${file}`, () => installRelease(file, progress.note));
       process.stdout.write(`Trireme ${installedRelease()!.version} is installed\n`);
