@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dirname, "..");
@@ -30,4 +30,17 @@ export function extractRelease({ version, commit }: Release, dir: string): void 
   }
   const archive = execFileSync("git", ["archive", commit], { cwd: ROOT, maxBuffer: 256 * 1024 * 1024 });
   execFileSync("tar", ["-x", "-C", dir], { input: archive });
+}
+
+/**
+ * Returns the checkout that the upgrade of a cluster starts from. That is `dir` with the commit `TRIREME_UPGRADE_FROM` or
+ * the last release, or else this checkout.
+ */
+export function checkoutToUpgrade(dir: string): string {
+  const commit = process.env["TRIREME_UPGRADE_FROM"];
+  const release = commit ? { version: commit, commit } : lastRelease();
+  if (release === undefined) return ROOT;
+  mkdirSync(dir, { recursive: true });
+  extractRelease(release, dir);
+  return dir;
 }

@@ -9,7 +9,7 @@ export const NEXT_VERSION = "99.0.0";
 
 /** Copies this build into a new or empty folder, as {@link NEXT_VERSION}. Its `tri` needs TRIREME_NO_BUILD. */
 export function copyAsNextVersion(dir: string): void {
-  const files = ["tri", "deploy/runtime/lock.json", ".build/*.{js,mjs}", ".build/{cli,images,ui}"];
+  const files = ["tri", "deploy/runtime/lock.json", ".build/*.{js,mjs}", ".build/{cli,images,patroni,ui}"];
   for (const path of globSync(files, { cwd: ROOT }))
     cpSync(join(ROOT, path), join(dir, path), { recursive: true, verbatimSymlinks: true });
   // Node and the pinned runtime.

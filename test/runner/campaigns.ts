@@ -42,6 +42,7 @@ export const BEFORE_RELEASE = {
     "operations/restore",
     "operations/stolen-server",
     "operations/upgrade",
+    "operations/upgrade-data",
     "security/budget",
     "security/overload",
     "security/shares",

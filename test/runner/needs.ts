@@ -139,6 +139,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/guides.test.ts": [...POSTGRES, "mount", "rclone", "restic", "rsync"],
   "test/e2e/operations/patroni.test.ts": [...POSTGRES, "pg_ctlcluster"],
   "test/e2e/operations/upgrade.test.ts": [...E2E, "git", "rclone", "restic", "rsync"],
+  "test/e2e/operations/upgrade-data.test.ts": [...POSTGRES, "git", "pg_ctlcluster", "rclone", "restic", "rsync"],
   "test/e2e/compose/workflow.test.ts": [...E2E, "docker-registry", "dockerd", "git", "restic", "rsync"],
   "test/e2e/operations/verify.test.ts": [...E2E, "docker-registry", "rclone", "restic", "rsync"],
   "test/e2e/operations/system-runtime.test.ts": [...E2E, ...SYSTEM_RUNTIME, "mount", "slirp4netns"],

@@ -111,6 +111,7 @@ test/e2e/operations/system-runtime.test.ts: unmeasured
 test/e2e/operations/three-machines.test.ts: 408
 test/e2e/operations/three-machines.test.ts --exhaustive: unmeasured
 test/e2e/operations/tutorial.test.ts: 140
+test/e2e/operations/upgrade-data.test.ts: 369
 test/e2e/operations/upgrade.test.ts: 306
 test/e2e/operations/verify.test.ts: unmeasured
 test/e2e/pods/conformance.test.ts: 45

@@ -19,7 +19,7 @@ import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, SECRETS, 
 import { isAgentRestarting } from "@trireme/contracts";
 import { findProgram, systemPath } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { extractRelease, lastRelease } from "../../last-release.ts";
+import { checkoutToUpgrade } from "../../last-release.ts";
 import { NEXT_VERSION, copyAsNextVersion } from "../../next-build.ts";
 import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
@@ -74,12 +74,9 @@ async function containers(): Promise<string[]> {
 }
 
 beforeAll(async () => {
-  const commit = process.env["TRIREME_UPGRADE_FROM"];
-  const release = commit ? { version: commit, commit } : lastRelease();
   work = mkdtempSync(join(tmpdir(), "trireme-upgrade-"));
   next = join(work, "next");
-  const checkout = release ? work : ROOT;
-  if (release) extractRelease(release, checkout);
+  const checkout = checkoutToUpgrade(work);
   await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
   project = { cluster: NAME, folder: join(work, "applied") };
   await applyOldProject(project, checkout);
