@@ -12,7 +12,7 @@ import { Sources } from "../runner/inputs.ts";
 import { findObstacle } from "../runner/needs.ts";
 import { branchPoint, linesChangedSince, linesIn, readLines } from "../runner/source-lines.ts";
 import { runControl } from "./control.ts";
-import { type Control, drawSample, formatChange, judge, nearestFirst } from "./mutants.ts";
+import { type Control, type Mutant, drawSample, formatChange, judge, nearestFirst } from "./mutants.ts";
 import { findMutants, instrument } from "./stryker.ts";
 
 const { values: options, positionals: paths } = parseArgs({
@@ -63,12 +63,35 @@ async function runControlOnce(test: string): Promise<Control | undefined> {
   return controls.get(test);
 }
 
+/** This program runs without the variables of its test, so it neither records its mutants nor activates one. */
+const CONFINED = {
+  file: "services/node-agent/src/storage/backups/copier/main.ts",
+  tests: /^services\/node-agent\/src\/storage\/backups\/.*\.component\.test\.ts$/,
+};
+
+/** Returns a control that counts a mutant of the confined program as executed, and activates it in the source. */
+async function runConfinedControl(mutant: Mutant, test: string): Promise<Control | undefined> {
+  const control = CONFINED.tests.test(test) ? await runControlOnce(test) : undefined;
+  if (control === undefined) return undefined;
+  const path = join(copy, CONFINED.file);
+  const { content } = files.find(({ name }) => name === CONFINED.file)!;
+  return {
+    executed: new Set([mutant.id]),
+    rerunWith() {
+      writeFileSync(path, `process.env.__STRYKER_ACTIVE_MUTANT__ = "${mutant.id}";\n${content}`);
+      return control.rerunWith(mutant).finally(() => writeFileSync(path, content));
+    },
+  };
+}
+
 const survivors: string[] = [];
 for (const mutant of mutants) {
   const file = mutant.fileName;
   const importers = runnable.filter((test) => sources.usedBy([test]).has(file));
   const tests = [...nearestFirst(importers, file), ...options.script];
-  const { outcome, killer } = await judge(mutant, tests, runControlOnce);
+  const controlOf = (test: string) =>
+    file === CONFINED.file ? runConfinedControl(mutant, test) : runControlOnce(test);
+  const { outcome, killer } = await judge(mutant, tests, controlOf);
   const title = `${file}:${mutant.location.start.line + 1}: ${outcome}`;
   console.log(killer === undefined ? title : `${title} in ${killer}`);
   if (killer === undefined) survivors.push(`${title}\n${formatChange(mutant, originals.get(file)!)}`);
