@@ -267,3 +267,14 @@ it("a move reads all files again once the pods have stopped", async () => {
   await run(["Sending", "SendingChanges"], { source: "move" });
   expect(save.mock.calls.map((call) => call[2])).toMatchObject([{ isDraft: true }, { rereadsAll: true }]);
 });
+
+it("ends a download during which the disk fills up", async () => {
+  let hasRoom = true;
+  const restore = async (_volume: unknown, _id: string, _target: string, signal: AbortSignal): Promise<void> => {
+    hasRoom = false;
+    await expect.poll(() => signal.aborted).toBe(true);
+  };
+  options = { ...options, hasRoom: async () => hasRoom, store: { ...options.store, restore } };
+  await expect(run(["Checking", "Preparing"])).rejects.toThrow("no room for another copy");
+  expect(dataOf()).toBe("old");
+});

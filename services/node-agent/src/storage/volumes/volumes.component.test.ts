@@ -323,3 +323,29 @@ it("refuses a folder as a device also in the pod of an import, which would then 
   };
   await expect(volumes.prepare(pod, sources)).rejects.toThrow("is specified in volumeDevices");
 });
+
+it("gives a container only the folder of its subPath, until the pod is released", async () => {
+  const prepared = await prepare({ emptyDir: {} });
+  mkdirSync(join(prepared.path, "sub"));
+  writeFileSync(join(prepared.path, "sub", "rows"), "");
+  const volumeMounts = [
+    { name: "v", mountPath: "/all" },
+    { name: "image", mountPath: "/image", subPath: "sub" },
+    { name: "v", mountPath: "/part", subPath: "sub" },
+  ];
+  const paths = await volumes.bindSubPaths("uid-1", { name: "c", volumeMounts }, new Map([["v", prepared]]), new Map());
+  const bound = [...paths].map(([index, path]) => [index, readdirSync(path)]);
+  await volumes.release("uid-1");
+  expect(bound).toEqual([[2, ["rows"]]]);
+  expect(readdirSync(paths.get(2)!)).toEqual([]);
+});
+
+it("writes a pod's file with its mode, and reads a bounded part of it", async () => {
+  const path = await volumes.writeFile("uid-1", "logs/last", "12345", 0o666);
+  expect(statSync(path).mode & 0o777).toBe(0o666);
+  expect(await volumes.readFile("uid-1", "logs/last")).toBe("12345");
+  expect(await volumes.readFile("uid-1", "logs/last", 2)).toBe("12");
+  expect(await volumes.readFile("uid-1", "absent")).toBe("");
+  for (const uid of ["../uid-1", "uid-1/.."])
+    await expect(volumes.writeFile(uid, "file", "")).rejects.toThrow("is not a valid file name");
+});
