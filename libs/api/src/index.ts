@@ -72,7 +72,7 @@ export {
 export * from "./pod-template.ts";
 export type * from "./port.ts";
 export * from "./rollouts.ts";
-export { type CronSchedule, parseCronSchedule } from "./schedule/cron.ts";
+export { type CronSchedule, parseCronSchedule, withSundayAsZero } from "./schedule/cron.ts";
 export { nextStart, passedStarts } from "./schedule/next-start.ts";
 export { type OffsetAt, formatTimeIn, timeZoneOffsets } from "./schedule/time-zone.ts";
 export {
@@ -160,6 +160,7 @@ export {
   claimsOf,
   finishedCondition,
   isFailedJob,
+  cronJobOfRun,
   isManualRun,
   manualRun,
   podSpecOf,

@@ -45,6 +45,14 @@ export function manualRun({ metadata: { name, namespace = "", uid = "" }, spec: 
   return { apiVersion: "batch/v1", kind: "Job", metadata, spec: jobTemplate.spec };
 }
 
+/**
+ * Returns the name of the CronJob that a Job's name derives from, if any. The name of a run ends with its scheduled time
+ * in minutes, or with the suffix of {@link manualRun}.
+ */
+export function cronJobOfRun(jobName: string): string | undefined {
+  return /^(.+)-(?:\d{8,}|now-[bcdfghj-np-tv-z\d]{5})$/.exec(jobName)?.[1];
+}
+
 /** Returns the schedule of a CronJob with its time zone, or undefined for other kinds. */
 export function scheduleOf(object: KubeObject): string | undefined {
   const { schedule, timeZone } = (object as Partial<CronJob>).spec ?? {};

@@ -19,6 +19,8 @@ describe("a scheduled service", () => {
     status,
   });
   const failure = { conditions: [{ type: "Failed", status: "True", reason: "BackoffLimitExceeded" }] };
+  const manual = run(failure);
+  Object.assign(manual.metadata, { annotations: { "cronjob.kubernetes.io/instantiate": "manual" } });
   const killed = {
     kind: "Pod",
     metadata: { ...metadata, ownerReferences: ownedBy("Job", "report-1") },
@@ -32,7 +34,9 @@ describe("a scheduled service", () => {
     ['"Exited with code 137: out of memory"', run(failure), [killed]],
     ["its run was interrupted", run(failure), []],
     ["its run had not ended, and was stopped for a newer version", run(failure, SUPERSEDED), []],
-  ])("fails with the reason: %s", (reason, job, pods) => {
+    ["its run was interrupted", manual, []],
+  ])("fails with the reason: %s", (cause, job, pods) => {
+    const reason = `${cause}; this alert ends when a run succeeds at its time or with Run now`;
     const fix = "tri logs report --tail 50 -p blog";
     expect(alertsAfter(30, [service(), job], pods)).toMatchObject([{ type: "JobFailed", reason, fix }]);
   });
@@ -40,7 +44,15 @@ describe("a scheduled service", () => {
   it("points to the node of a run that was lost with it", () => {
     const lost = { ...killed, spec: { nodeName: "gone", containers: [] }, status: { phase: "Running" } };
     const alerts = alertsAfter(30, [service(), run(failure)], [lost]);
-    expect(alerts).toMatchObject([{ reason: "its run was interrupted", fix: "tri why node/gone" }]);
+    expect(alerts).toMatchObject([
+      { reason: expect.stringMatching(/^its run was interrupted/), fix: "tri why node/gone" },
+    ]);
+  });
+
+  it("points to the service if the pod of a run does not start", () => {
+    const pending = { ...killed, status: { phase: "Pending" } };
+    const alerts = alertsAfter(270, [service(), run()], [pending]);
+    expect(alerts).toMatchObject([{ reason: "its pod does not start", fix: "tri why report -p blog" }]);
   });
 
   it("is late five minutes after the first time that a hung run has skipped", () => {
@@ -51,7 +63,7 @@ describe("a scheduled service", () => {
 
   it("names a missed run, until a manual run succeeds", () => {
     const reason = expect.stringMatching(/^its run of \S+ \d\d:\d\d UTC was not started$/);
-    expect(alertsAfter(390, [service()])).toMatchObject([{ reason, fix: "tri run -p blog --rm report" }]);
+    expect(alertsAfter(390, [service()])).toMatchObject([{ reason, fix: expect.stringContaining("Run now") }]);
     expect(alertsAfter(390, [service({ lastSuccessfulTime: at(0) })])).toEqual([]);
   });
 });

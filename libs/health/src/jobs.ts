@@ -1,12 +1,4 @@
-import {
-  type CronJob,
-  type Job,
-  type Pod,
-  controllerOf,
-  finishedCondition,
-  isManualRun,
-  nextStart,
-} from "@trireme/api";
+import { type CronJob, type Job, type Pod, controllerOf, finishedCondition, nextStart } from "@trireme/api";
 import { MAX_START_DELAY_MS, formatRunTime, isComposeService, isSuperseded, timetableOf } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import { jobFailure } from "@trireme/release";
@@ -19,6 +11,8 @@ import { quoted } from "./text.ts";
 
 /** How long a run may delay the next run. A manifest that forbids overlaps expects runs longer than its period. */
 const OVERLAP_MS = 3_600_000;
+/** `tri run` uses the file instead of the released version, so its success ends no alert. */
+const UNTIL_SUCCESS = "this alert ends when a run succeeds at its time or with Run now";
 
 /** Returns the problem of a CronJob whose last run has failed, or whose next one is overdue. */
 export function jobFindings(context: Context, workload: Workload): Finding[] {
@@ -34,7 +28,9 @@ export function jobFindings(context: Context, workload: Workload): Finding[] {
   if (failed !== undefined) {
     const { lastTransitionTime: since } = finishedCondition(failed.status)!;
     const summary = `the scheduled job ${name} is failing`;
-    return [{ ...base, type: "JobFailed", summary, ...explainFailure(cronJob, failed, pods), ...ofNode, since }];
+    const { reason, fix } = explainFailure(cronJob, failed, pods);
+    const end = isComposeService(cronJob) ? `; ${UNTIL_SUCCESS}` : "";
+    return [{ ...base, type: "JobFailed", summary, reason: `${reason}${end}`, fix, ...ofNode, since }];
   }
   const delay = explainDelay(context, workload);
   return delay ? [{ ...base, type: "JobLate", summary: `the scheduled job ${name} is late`, ...delay, ...ofNode }] : [];
@@ -42,8 +38,7 @@ export function jobFindings(context: Context, workload: Workload): Finding[] {
 
 function explainFailure(cronJob: CronJob, failed: Job, pods: readonly Pod[]): Explanation {
   const reason = quoted(jobFailure(failed, pods));
-  // The logs of a service omit its manual runs.
-  if (!isComposeService(cronJob) || isManualRun(failed)) return { reason, fix: whyCommand(failed) };
+  if (!isComposeService(cronJob)) return { reason, fix: whyCommand(failed) };
   const { name, namespace } = cronJob.metadata;
   const fix = sh`tri logs ${name} --tail 50 -p ${namespace}`;
   if (isSuperseded(failed)) return { reason: "its run had not ended, and was stopped for a newer version", fix };
@@ -60,7 +55,7 @@ function explainDelay({ timers }: Context, { object, jobs, pods }: Workload): Ex
   const isOverdue = (time: number): boolean => timers.hasPassed(time + MAX_START_DELAY_MS);
   const waiting = pods.filter(({ status }) => status?.phase === "Pending");
   if (active && waiting.some(({ metadata }) => isOverdue(timers.timeOf(metadata.creationTimestamp))))
-    return { reason: "its pod does not start", fix: whyCommand(active) };
+    return { reason: "its pod does not start", fix: whyCommand(isComposeService(cronJob) ? cronJob : active) };
   const dueAfter = (time: string | undefined): number => startAfter(cronJob, timers.timeOf(time));
   const { lastScheduleTime = creationTimestamp, lastSuccessfulTime = lastScheduleTime } = cronJob.status ?? {};
   if (!isComposeService(cronJob)) {
@@ -78,7 +73,7 @@ function explainDelay({ timers }: Context, { object, jobs, pods }: Workload): Ex
   const due = Math.max(dueAfter(lastScheduleTime), dueAfter(lastSuccessfulTime));
   if (!isOverdue(due)) return undefined;
   const reason = `its run of ${formatRunTime(cronJob, due)} was not started`;
-  return { reason, fix: sh`tri run -p ${namespace} --rm ${name}` };
+  return { reason, fix: "start it with Run now in the web interface (`tri ui`), or wait for its next run" };
 }
 
 function startAfter(cronJob: CronJob, time: number): number {

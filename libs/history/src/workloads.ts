@@ -1,4 +1,4 @@
-import { POD_TEMPLATE_HASH } from "@trireme/api";
+import { POD_TEMPLATE_HASH, cronJobOfRun } from "@trireme/api";
 import type { PostMortem } from "./node-records.ts";
 
 /** Returns a pod's controller, and the Deployment or CronJob above it. Derived from names, since both may be deleted. */
@@ -8,7 +8,6 @@ export function workloadsOf({ labels, owner }: Pick<PostMortem, "labels" | "owne
   if (owner.kind === "ReplicaSet" && owner.name.endsWith(suffix)) {
     return [owner, { kind: "Deployment", name: owner.name.slice(0, -suffix.length) }];
   }
-  // The name of a CronJob's Job ends with its scheduled time in minutes.
-  const cronJob = owner.kind === "Job" ? /^(.+)-\d{8,}$/.exec(owner.name)?.[1] : undefined;
+  const cronJob = owner.kind === "Job" ? cronJobOfRun(owner.name) : undefined;
   return cronJob === undefined ? [owner] : [owner, { kind: "CronJob", name: cronJob }];
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type CalendarSchedule, parseCronSchedule } from "./cron.ts";
+import { type CalendarSchedule, parseCronSchedule, withSundayAsZero } from "./cron.ts";
 import { nextStart, passedStarts } from "./next-start.ts";
 import { formatTimeIn, timeZoneOffsets } from "./time-zone.ts";
 
@@ -59,6 +59,19 @@ describe("a schedule", () => {
     ["@every soon", 'failed to parse duration @every soon: time: invalid duration "soon"'],
   ])("%j is invalid: %s", (schedule, problem) => {
     expect(parseCronSchedule(schedule)).toBe(problem);
+  });
+
+  it.each([
+    ["0 3 * * 7", "0 3 * * 0"],
+    ["7 7 7 7 fri-7", "7 7 7 7 5,6,0"],
+    ["0 3 1 * 0-7", "0 3 1 * 0,1,2,3,4,5,6"],
+    ["0 3 1 * *,7", "0 3 1 * *"],
+    ["0 3 * * 1-7/2", "0 3 * * 1,3,5,0"],
+    ["0  3 * * 1/2", "0  3 * * 1/2"],
+    ["0 3 * * 8", "0 3 * * 8"],
+    ["@every 7m", "@every 7m"],
+  ])("%j of cron is %j for Kubernetes", (schedule, expected) => {
+    expect(withSundayAsZero(schedule)).toBe(expected);
   });
 
   it("matches either day field only if both are restricted", () => {

@@ -93,6 +93,16 @@ export function parseCronSchedule(text: string, rules: "kubernetes" | "cron" = "
   };
 }
 
+/** Rewrites the weekday 7 of cron, which Kubernetes rejects, as 0. Returns any other schedule unchanged. */
+export function withSundayAsZero(text: string): string {
+  const fields = text.trim().split(/\s+/);
+  if (fields.length !== 5 || typeof parseField(fields[4]!, DAYS_OF_WEEK) !== "string") return text;
+  const parsed = parseField(fields[4]!, { ...DAYS_OF_WEEK, max: 7 });
+  if (typeof parsed === "string") return text;
+  const days = new Set([...parsed.values].map((day) => day % 7));
+  return fields.with(4, parsed.isAny ? "*" : [...days].join()).join(" ");
+}
+
 interface ParsedField {
   readonly values: ReadonlySet<number>;
   /** Whether the field is unrestricted: it contains `*` or `?` without a step. */

@@ -13,7 +13,7 @@ import {
   withMembers,
   writtenVolumes,
 } from "@trireme/contracts";
-import { SINGLETON, type StatefulSet, isFailedJob, podSpecOf } from "@trireme/api";
+import { SINGLETON, type StatefulSet, isFailedJob, podSpecOf, withSundayAsZero } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -239,7 +239,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
 
 function cronJobSpec(source: Value, spec: object): object {
   return {
-    schedule: source.require("x-trireme.schedule").text,
+    schedule: withSundayAsZero(source.require("x-trireme.schedule").text),
     timeZone: source.given("x-trireme.timezone")?.text,
     // Two runs would write the same volumes.
     concurrencyPolicy: "Forbid",

@@ -23,6 +23,11 @@ it.each([
   expect(textsOf(service(keys))).toEqual([`report: ${expected}`]);
 });
 
+it("stores the weekday 7 in the form that Kubernetes accepts", () => {
+  const sunday = service("schedule: 0 3 * * 7");
+  expect([sunday.spec.schedule, ...textsOf(sunday)]).toEqual(["0 3 * * 0", "report: next run 2026-01-04 03:00 UTC"]);
+});
+
 it("an interval continues from the last run, unless the release starts the service", () => {
   const live = { ...service("schedule: '@every 10m'"), status: { lastScheduleTime: "2026-01-01T12:00:00Z" } };
   expect(textsOf(live)).toEqual(["report: next run 2026-01-01 12:30 UTC"]);

@@ -66,6 +66,11 @@ it("writes nothing until it is submitted, and then the volumes, the version and 
   expect((await readRecord(storeOf(api, "shop"), () => {})).project?.spec).toEqual(spec);
 }, 60_000);
 
+it("names the next run of a scheduled service", async () => {
+  const { changes } = await plan("weekly", web("x-trireme: {schedule: 0 3 * * 7}"));
+  expect(changes.at(-1)).toMatch(/^web: next run \S+ 03:00 UTC$/);
+}, 60_000);
+
 const volumes = api.resource<PersistentVolume>(PERSISTENTVOLUMES);
 
 /** Leaves the volume of a project with the UID of a deleted claim, and returns its `claimRef` after `provide`. */

@@ -28,6 +28,7 @@ import {
   type Members,
   type PlannedRequest,
   encodeChecked,
+  linesOf,
   planMembers,
   planRemoval,
   planRollback,
@@ -83,7 +84,7 @@ async function planCompose(api: Api, reads: Reads, job: ComposeJob) {
   const withoutFiles = (objects: readonly KubeObject[]): KubeObject[] =>
     objects.filter(({ kind }) => kind !== "ConfigMap" && kind !== "Secret");
   return {
-    changes: differencesOf(plan).map(({ subject, text }) => `${subject}: ${text}`),
+    changes: linesOf(plan, differencesOf(plan)),
     warnings: [...warnings, ...plan.cautions],
     spec: { ...specOf(plan, randomUUID()), source },
     secrets,

@@ -2,8 +2,10 @@
 import { randomUUID } from "node:crypto";
 import type { Api, KubeObject, ProjectSpec, Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { type ProjectVersion, isConverted, isExternalVolume } from "@trireme/compose";
+import { type ProjectVersion, describeNextRuns, isConverted, isExternalVolume } from "@trireme/compose";
 import {
+  type Difference,
+  type Plan,
   asMember,
   decodeVersion,
   defaultRollback,
@@ -76,6 +78,12 @@ export async function planMembers(
   return { changes: [], warnings: [...deployed.warnings], spec: { ...spec, origins, source }, secrets };
 }
 
+/** Returns the lines of a plan, with the next run of each scheduled service that changes. */
+export function linesOf({ changes }: Plan, differences: readonly Difference[]): string[] {
+  const changed = changes.filter(({ result }) => result !== "unchanged");
+  return [...differences, ...describeNextRuns(changed, Date.now())].map(({ subject, text }) => `${subject}: ${text}`);
+}
+
 /** `revision` is 0 for the previous good one. Throws NotFound if there is no such revision. */
 export async function planRollback(api: Api, name: string, revision: number): Promise<PlannedRequest> {
   const deployed = await readDeployed(api, name);
@@ -85,7 +93,7 @@ export async function planRollback(api: Api, name: string, revision: number): Pr
   refuse(plan.obstacles.map((message) => ({ id: "conflict", message })));
   const { source, secrets } = await encodeChecked(api, plan.version);
   return {
-    changes: plan.differences.map(({ subject, text }) => `${subject}: ${text}`),
+    changes: linesOf(plan, plan.differences),
     warnings: [...plan.cautions],
     spec: { ...specOf(plan, randomUUID()), source, onFailure: "Keep" },
     secrets,

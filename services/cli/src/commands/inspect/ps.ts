@@ -9,6 +9,7 @@ import {
   POD_TEMPLATE_HASH,
   type Pod,
   cellsAt,
+  cronJobOfRun,
   isPodReady,
   podPrinter,
   podTemplateOf,
@@ -192,5 +193,6 @@ const servicesOf = (pod: Pod): string[] => [serviceOf(pod), ...joinedServices(po
 function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {
   const owner = ownerReferences?.find(({ controller }) => controller);
   if (owner === undefined) return name;
-  return owner.name.replace(owner.kind === "Job" ? /-\d{8,}$/ : `-${labels[POD_TEMPLATE_HASH]}`, "");
+  if (owner.kind === "Job") return cronJobOfRun(owner.name) ?? owner.name;
+  return owner.name.replace(`-${labels[POD_TEMPLATE_HASH]}`, "");
 }

@@ -14,6 +14,7 @@ import {
   STATEFULSETS,
   type Service,
   closest,
+  cronJobOfRun,
   labelSelectorMatches,
   podTemplateOf,
 } from "@trireme/api";
@@ -280,8 +281,7 @@ export function selects({ resource, object }: Target, pod: Pod): boolean {
     case "Pod":
       return name === object.metadata.name;
     case "CronJob":
-      // The name of a Job ends with its scheduled time in minutes.
-      return /^(.*)-\d{8,}$/.exec(labels["job-name"] ?? "")?.[1] === object.metadata.name;
+      return cronJobOfRun(labels["job-name"] ?? "") === object.metadata.name;
     case "Service":
     case "ReplicationController": {
       const matchLabels = (object as Service).spec?.selector ?? {};
