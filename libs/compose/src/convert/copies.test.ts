@@ -43,6 +43,14 @@ it("gives a service its host name, and replaces that in the variables of a copy"
   expect(valuesOf(adaptedToCopy({ ...MARK, verify: true }, objects).objects)).toEqual(valuesOf(objects));
 });
 
+it("replaces a host name with an umlaut in the form that a variable has", () => {
+  const objects = objectsOf(`x-trireme: { host: bücher.example, port: 80 }, environment: {
+    A: "https://bücher.example/ xn--bcher-kva.example ann@bücher.example" }`);
+  expect(JSON.stringify(adaptedToCopy(MARK, objects).objects)).toContain(
+    "https://test.bücher.example/ test.xn--bcher-kva.example ann@bücher.example",
+  );
+});
+
 it("redirects the names of a copy to the copy", () => {
   const objects = objectsOf("x-trireme: { host: shop.example, redirect_from: www.shop.example, port: 80 }");
   expect(JSON.stringify(adaptedToCopy(MARK, objects).objects)).toContain("://test.shop.example$request_uri");

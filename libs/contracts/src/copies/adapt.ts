@@ -5,6 +5,7 @@ import {
   type KubeObject,
   type PodSpec,
   ULIMITS,
+  canonicalHost,
   formatUlimits,
   parseUlimits,
   podTemplateOf,
@@ -33,8 +34,8 @@ export function adaptedToCopy(
   const hosts = new Set(ingressHostsOf(objects));
   // A name without a dot may also be that of a service, and one after an @ is part of a mail address.
   const withOwnHosts = (text: string, isHost = false): string =>
-    text.replaceAll(/[\w.@-]+/g, (word) =>
-      hosts.has(word) && (isHost || word.includes(".")) ? hostInCopy(mark, word) : word,
+    text.replaceAll(/[\p{L}\p{M}\w.@-]+/gu, (word) =>
+      hosts.has(canonicalHost(word)) && (isHost || word.includes(".")) ? hostInCopy(mark, word) : word,
     );
   for (const { annotations = {} } of objects.map(({ metadata }) => metadata))
     for (const key of REDIRECTS) if (annotations[key]) annotations[key] = withOwnHosts(annotations[key]);
