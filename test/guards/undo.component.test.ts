@@ -56,6 +56,8 @@ it("an apply is one entry, and its undo is a release that deletes no volume", as
     ),
   );
   expect(await undo()).not.toMatch(/(Deployment|StatefulSet) \S+ updated/);
+  const [undone, entry] = (await rows()).slice(-2);
+  expect(entry).toContain(` tri undo ${undone!.split(" ")[0]} `);
   expect((await project()).spec.deleteVolumes).toBeUndefined();
   expect(await run(`tri get statefulsets -n ${name} -o yaml`)).toContain("image: db:1");
   await undo();

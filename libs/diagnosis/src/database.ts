@@ -42,7 +42,7 @@ export function diagnoseDatabase(facts: Facts, set: StatefulSet, replicas: Diagn
   const claim = replicatedClaimOf(set);
   const pods = ownedBy(facts.pods, set);
   // No member is created without it.
-  if (facts.claims && !named(facts.claims, claim)) return problem(set, `has no volume: claim ${claim} does not exist`);
+  if (facts.claims && !named(facts.claims, claim)) return problem(set, `lacks its volume ${claim}`);
   const working = pods.filter((pod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined);
   const shortfall = shortfallOf(working, set.spec.replicas ?? 1);
   const details = pods

@@ -2,9 +2,9 @@ import { type KubeObject, MEMBER_KINDS, type PersistentVolumeClaim, type Resourc
 import { TriremeError, ownValue } from "@trireme/base";
 import { claimNamesOf } from "@trireme/scheduling";
 import { diagnoseClaim } from "./claim.ts";
-import { type Diagnosis, problem, referenceTo } from "./diagnosis.ts";
+import { type Diagnosis, problem } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";
-import { fixIn, sh } from "./fixes.ts";
+import { argumentFor, fixIn, sh } from "./fixes.ts";
 import { diagnoseIngress, withCertificates } from "./ingress.ts";
 import { diagnoseNode } from "./node.ts";
 import { withAutoscaler, withOverload } from "./overload.ts";
@@ -59,7 +59,7 @@ export function diagnose(
     const diagnosis = withCertificates(facts, object, explain(facts, object as never));
     return withOverload(facts, object, withAutoscaler(facts, object, diagnosis));
   }
-  const fixes = [fixIn(object, "Find what still uses it", sh`tri describe ${referenceTo(object)}`)];
+  const fixes = [fixIn(object, "Find what still uses it", sh`tri describe ${argumentFor(object)}`)];
   return problem(object, `is being deleted, and is waiting for the finalizers ${finalizers.join(", ")}`, { fixes });
 }
 

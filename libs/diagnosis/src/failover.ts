@@ -22,7 +22,7 @@ export function diagnoseFailover(facts: Facts, pod: Pod): Diagnosis | undefined 
   const volumes = boundVolumesOf(pod, facts.volumes ?? []);
   const details = volumes
     .filter((volume) => isUnfenceable(volume, drivers))
-    .map(({ spec }) => `${name} may still write claim ${spec.claimRef?.name}, and nothing revokes its access`);
+    .map(({ spec }) => `${name} may still write the volume ${spec.claimRef?.name}, and nothing revokes its access`);
   const confirm = `Power off ${name}, and only then confirm that`;
   const failover = failoverOf(pod, { volumes, drivers, nodes });
   if (node === undefined) {

@@ -69,9 +69,7 @@ function certificateProblem(facts: Facts, ingress: Ingress): Diagnosis | undefin
       });
     }
     if (exists || facts.secrets === undefined || facts.issuer === undefined) continue;
-    const details = [
-      `Secret ${secretName} does not exist, and no recent order has failed; an order usually takes under a minute`,
-    ];
+    const details = ["no recent order has failed; an order usually takes under a minute"];
     return problem(ingress, `has no ${subject} yet`, { details, fixes: [checkHost(hosts[0]!)] });
   }
   return undefined;

@@ -1,9 +1,9 @@
-import type { Container, NodeSelectorRequirement, Pod, Taint } from "@trireme/api";
+import { type Container, HOSTNAME_LABEL, type NodeSelectorRequirement, type Pod, type Taint } from "@trireme/api";
 import { budgetCommand, formatBudget } from "@trireme/contracts";
 import { type Remedy, amountsOf } from "@trireme/scheduling";
 import { type Fix, formatAmount } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";
-import { changePod, containerPatch, fixIn, sh } from "./fixes.ts";
+import { changePod, complete, containerPatch, fixIn, sh } from "./fixes.ts";
 import { uncordon } from "./node.ts";
 
 export const ADD_NODE: Fix = {
@@ -30,10 +30,11 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
     }
     case "labelNode":
       if (!isSetByNode(remedy.requirement)) return labelNode(node, remedy.requirement);
-      return change(
-        `Remove the constraint on ${remedy.requirement.key}`,
-        withoutNodeConstraint(pod, remedy.requirement),
-      );
+      return changePod(facts, pod, {
+        description: `Remove the constraint on ${remedy.requirement.key}`,
+        patch: withoutNodeConstraint(pod, remedy.requirement),
+        ...(remedy.requirement.key === HOSTNAME_LABEL && { composeKey: "deploy.placement" }),
+      });
     case "unpin":
       return change("Remove the node affinity", { affinity: { nodeAffinity: null } });
     case "freePort": {
@@ -51,12 +52,12 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
         command: budgetCommand(remedy.project, remedy.resource),
       };
     case "releaseClaim":
-      return deletePod(`Stop ${listOf(remedy.pods)}`, remedy.pods);
+      return deletePod(pod, `Stop ${listOf(remedy.pods)}`, remedy.pods);
     case "reduceVolumes":
     case "useOwnNode":
       return ADD_NODE;
     case "provideVolume":
-      return { description: `Create a volume for claim ${remedy.claim}`, command: "tri apply -f FILE" };
+      return { description: `Create the volume ${remedy.claim}`, command: "tri apply -f FILE" };
     case "moveVolume":
       return fixIn(pod, `Move the volume ${remedy.claim}`, sh`tri volume move ${remedy.claim} --to ${node}`);
     case "raiseMaxSkew":
@@ -98,13 +99,13 @@ export function obstacleOf(node: string, remedy: Remedy): string {
       return `it requests ${requested} of ${remedy.resource}, and its project's budget has ${free} left on ${node}`;
     }
     case "releaseClaim":
-      return `${listOf(remedy.pods)} uses claim ${remedy.claim}, which allows only one pod or node`;
+      return `${listOf(remedy.pods)} uses the volume ${remedy.claim}, which allows only one pod or node`;
     case "reduceVolumes":
       return `${node} is at its limit of ${remedy.limit} volumes of ${remedy.driver}`;
     case "provideVolume":
-      return `claim ${remedy.claim} has no volume on ${node}`;
+      return `the volume ${remedy.claim} is not available on ${node}`;
     case "moveVolume":
-      return `the volume of claim ${remedy.claim} is on another node`;
+      return `the volume ${remedy.claim} is on another node`;
     case "useOwnNode":
       return remedy.own ? `its data is on ${remedy.own}` : "each member of its database needs a node of its own";
     case "raiseMaxSkew":
@@ -166,9 +167,9 @@ function preferred(pod: Pod, field: "podAffinity" | "podAntiAffinity"): object {
   return { affinity: { [field]: terms } };
 }
 
-function deletePod(description: string, [first = ""]: readonly string[]): Fix {
-  const [namespace, name] = first.split("/");
-  return { description, command: sh`tri delete pod ${name} -n ${namespace}`, isComplete: true };
+/** Pods that share a claim are in one namespace. */
+function deletePod(waiting: Pod, description: string, [first = ""]: readonly string[]): Fix {
+  return complete(fixIn(waiting, description, sh`tri delete pod ${first.split("/")[1]}`));
 }
 
 /** Omits the tolerations that admission adds. */

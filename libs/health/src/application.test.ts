@@ -1,4 +1,4 @@
-import type { Alert, Pod } from "@trireme/api";
+import { type Alert, JOB_DEFINITION, type Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import {
   BACKING_OFF,
@@ -215,6 +215,15 @@ describe("responses", () => {
     expect(world.run(30).changeLeader().run(1).state).toBe('Degraded: requests fail at ingress/web: "expired"');
     expect(world.report.alerts).toMatchObject([{ fix: "tri why ingress/web -n blog" }]);
     expect(world.run(60, { routeFaults: [{ ...fault, services: ["other"] }] }).state).toBe("Healthy");
+  });
+
+  it("a fault before the pods of a compose service names no kind", () => {
+    const web = deployment("web");
+    web.metadata.annotations = { [JOB_DEFINITION]: "1" };
+    const routeFaults = [{ object: "ingress/web", message: "expired", services: ["web"] }];
+    expect(new World().run(50, { workloads: [web], pods: [WEB], routeFaults }).report.alerts).toMatchObject([
+      { reason: 'requests fail at web: "expired"', fix: "tri events --types warning -p blog" },
+    ]);
   });
 
   it("a missing certificate counts once its order has failed, with one alert", () => {

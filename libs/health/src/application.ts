@@ -8,7 +8,7 @@ import {
   isPodReady,
 } from "@trireme/api";
 import { argumentFor, classifyPod, inScopeOf, isOverloaded, sh } from "@trireme/diagnosis";
-import { isStopped } from "@trireme/contracts";
+import { isComposeService, isStopped } from "@trireme/contracts";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import { secondServerFindings } from "./folders.ts";
@@ -163,10 +163,12 @@ function routeFaultOf(context: ApplicationContext, name: string, services: reado
   if (fault === undefined) return undefined;
   const isConfirmed = !isReleasing(context, name) && timers.hasLasted(`route/${name}`, ROUTE_FAULT_MS);
   if (!isConfirmed && previous?.state !== "Degraded") return undefined;
+  const own = routes.filter(({ service }) => fault.services.includes(service));
+  const target = services.find((one) => isComposeService(one.workload.object) && own.some((it) => serves(one, it)));
   return {
     state: "Degraded",
-    reason: `requests fail at ${fault.object}: ${quoted(fault.message)}`,
-    fix: sh`tri why ${fault.object} -n ${namespace}`,
+    reason: `requests fail at ${target?.name ?? fault.object}: ${quoted(fault.message)}`,
+    fix: target ? sh`tri events --types warning -p ${namespace}` : sh`tri why ${fault.object} -n ${namespace}`,
     isQuiet: fault.ordered !== undefined,
   };
 }

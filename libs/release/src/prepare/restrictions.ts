@@ -30,7 +30,7 @@ export async function restrictedLike(
       ([key, text]) => isRestriction(key, text) && metadata.annotations?.[key] === undefined,
     );
     if (kept.length === 0) return object;
-    note(`Ingress ${metadata.name} keeps the restrictions that it has in ${source}`);
+    note(`the hosts of ${metadata.name} keep the restrictions that they have in ${source}`);
     return {
       ...object,
       metadata: { ...metadata, annotations: { ...Object.fromEntries(kept), ...metadata.annotations } },

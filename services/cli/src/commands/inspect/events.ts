@@ -1,8 +1,9 @@
 import { EVENTS, type Event } from "@trireme/api";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseMoment } from "../../shared/access/duration.ts";
+import { isVerbose } from "../../shared/progress.ts";
 import { eventsSince } from "../../kubectl/history/events.ts";
-import { eventRows, isAbout, isAboutDependent, sortEvents } from "../../kubectl/objects/events.ts";
+import { eventRows, inFileTerms, isAbout, isAboutDependent, sortEvents } from "../../kubectl/objects/events.ts";
 import { follow } from "../../kubectl/objects/follow.ts";
 import {
   type OutputOptions,
@@ -13,9 +14,10 @@ import {
   printNote,
   rowPrinter,
 } from "../../kubectl/objects/output.ts";
-import { parseReferences, resolveAll } from "../../kubectl/objects/resolve.ts";
+import { listWorkloads, parseReferences, resolveAll } from "../../kubectl/objects/resolve.ts";
 import { type Scope, listIn, namespacesOf, needsNamespaceColumn } from "../../kubectl/objects/scope.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { withVerbose } from "../options/verbose.ts";
 
 interface EventsOptions extends ScopeOptions, OutputOptions {
   readonly for?: string;
@@ -42,6 +44,7 @@ export function eventsCommand(): Command {
     .option("-w, --watch", "print new events until interrupted")
     .option("--no-headers", "omit the header of the table")
     .addOption(outputOption());
+  withVerbose(command, "all events with the kinds of Kubernetes, also in a project");
   return withScope(command, { all: true }).action((words: string[], options: EventsOptions) =>
     inScope(options, (scope) => events(scope, words, options)),
   );
@@ -60,11 +63,14 @@ async function events(scope: Scope, words: readonly string[], options: EventsOpt
   const listed = (await (since === undefined ? listIn<Event>(scope, EVENTS) : eventsSince(scope, since))).filter(
     matches,
   );
+  const isPlain = isVerbose() || only !== undefined || !isTable(options.output);
+  const workloads = isPlain ? [] : await listWorkloads(scope);
   const printRows = rowPrinter(options);
   const print = (found: readonly Event[]): void => {
     const sorted = sortEvents(found.filter(matches));
     const objects = sorted.map((object) => ({ resource: EVENTS, object }));
-    if (isTable(options.output)) printRows(eventRows(sorted, Date.now(), needsNamespaceColumn(scope, listed)));
+    const shown = inFileTerms(sorted, workloads);
+    if (isTable(options.output)) printRows(eventRows(shown, Date.now(), needsNamespaceColumn(scope, listed)));
     else process.stdout.write((options.watch ? formatStream : formatObjects)(objects, options.output));
   };
   if (listed.length === 0 && isTable(options.output) && !options.watch) return printNote("No events found.");

@@ -172,9 +172,11 @@ async function diff(scope: Scope, words: readonly string[], options: HistoryOpti
 }
 
 async function undo(scope: Scope, words: readonly string[], options: HistoryOptions): Promise<void> {
-  const id = isChangeId(words) ? words[0]! : await lastId(scope, words);
+  const selected = isChangeId(words) ? words[0]! : await lastId(scope, words);
+  const plan = await planWhenTerminated(sender(scope.client), selected);
+  // Each change of a command selects it, but `tri history` lists it under one id.
+  const id = plan.command?.id ?? selected;
   const send = sender(scope.client, commandHeaders({ ...currentCommand, name: `tri undo ${id}` }));
-  const plan = await planWhenTerminated(send, id);
   if (plan.conflicts.length > 0) throw cliError("undo-refused", plan.conflicts.join(" "), { place: `change ${id}` });
   const groups = isVerbose() ? undefined : groupSteps(plan.steps);
   process.stdout.write(formatUndo(plan, groups, Date.now(), styleOf(options)));

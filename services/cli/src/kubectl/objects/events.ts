@@ -1,8 +1,12 @@
 import { type Event, humanAge } from "@trireme/api";
+import { NAME_LABEL, isComposeService, nameInFile } from "@trireme/contracts";
+import { schedulingCause } from "@trireme/diagnosis";
 import type { Target } from "./resolve.ts";
 
 /** The alphabet of generated names. It has no vowels, so `web-admin` is not mistaken for a pod of `web`. */
 const GENERATED = "[bcdfghj-np-tv-z0-9]";
+/** The suffix of a scheduled or a manual run. */
+const RUN = `(\\d+|now-${GENERATED}{5})`;
 
 /** Name suffixes of the dependents of each workload kind. */
 const SUFFIXES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
@@ -10,8 +14,21 @@ const SUFFIXES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   StatefulSet: { Pod: "\\d+" },
   DaemonSet: { Pod: `${GENERATED}{5}` },
   Job: { Pod: `(\\d+-)?${GENERATED}{5}` },
-  CronJob: { Job: "\\d+", Pod: `\\d+-${GENERATED}{5}` },
+  CronJob: { Job: RUN, Pod: `${RUN}-${GENERATED}{5}` },
 };
+
+/** The reasons of the events with which controllers announce what the events of the pods then show. */
+const ROUTINE = new Set([
+  "ProvisioningSucceeded",
+  "SawCompletedJob",
+  "ScalingReplicaSet",
+  "SuccessfulCreate",
+  "SuccessfulDelete",
+  "WaitForFirstConsumer",
+]);
+
+/** `subject` is shown in place of the kind and the name of the event's object. */
+type ShownEvent = Event & { readonly subject?: string };
 
 /** Returns whether an event refers to an object. */
 export function isAbout({ resource, object: { metadata } }: Target, { involvedObject: about }: Event): boolean {
@@ -33,6 +50,31 @@ export function isAboutDependent(
   return new RegExp(`^-${suffix}$`).test(about.name.slice(metadata.name.length));
 }
 
+/** Words the events of compose projects in the terms of their files, and omits the routine ones. */
+export function inFileTerms(events: readonly Event[], workloads: readonly Target[]): ShownEvent[] {
+  const services = workloads.filter(({ object }) => isComposeService(object));
+  const projects = new Set(services.map(({ object }) => object.metadata.namespace));
+  return events.flatMap((event): ShownEvent | [] => {
+    const { involvedObject: about, reason = "" } = event;
+    const owner = workloads.find((one) => isAbout(one, event) || isAboutDependent(one, event));
+    if (owner ? !services.includes(owner) : !projects.has(about.namespace)) return event;
+    if (ROUTINE.has(reason)) return [];
+    return { ...event, subject: subjectInFile(about, owner), message: messageInFile(event) };
+  });
+}
+
+function subjectInFile({ kind = "", name = "" }: Event["involvedObject"], owner: Target | undefined): string {
+  // An event outlives a service that was removed.
+  if (/^(?:Deployment|\w+Set|(?:Cron)?Job)$/.test(kind)) return owner?.object.metadata.name ?? name;
+  if (kind === "HealthReport") return `project ${name}`;
+  return nameInFile({ kind, metadata: { name, labels: { [NAME_LABEL]: name } } });
+}
+
+function messageInFile({ message = "", reason }: Event): string {
+  if (reason === "FailedScheduling") return schedulingCause(message);
+  return reason === "Unhealthy" ? message.replace(/^\w+ probe\b/, "Check") : message;
+}
+
 function lastSeen({ series, lastTimestamp, eventTime, metadata }: Event): string {
   return series?.lastObservedTime ?? lastTimestamp ?? eventTime ?? metadata.creationTimestamp ?? "";
 }
@@ -46,7 +88,7 @@ export function sortEvents(events: readonly Event[]): Event[] {
 }
 
 /** Returns the header and the rows of `kubectl events`. */
-export function eventRows(events: readonly Event[], now: number, hasNamespace = false): string[][] {
+export function eventRows(events: readonly ShownEvent[], now: number, hasNamespace = false): string[][] {
   const rows = events.map((event) => {
     const { metadata, type = "", reason = "", message = "", involvedObject: about } = event;
     const count = event.series?.count ?? event.count ?? 1;
@@ -56,11 +98,11 @@ export function eventRows(events: readonly Event[], now: number, hasNamespace = 
       humanAge(lastSeen(event), now) + repeats,
       type,
       reason,
-      `${about.kind}/${about.name}`,
+      event.subject ?? `${about.kind}/${about.name}`,
       message.trim(),
     ];
   });
-  return [["NAMESPACE", "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"], ...rows].map((row) =>
+  return [["PROJECT", "LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"], ...rows].map((row) =>
     row.slice(hasNamespace ? 0 : 1),
   );
 }
