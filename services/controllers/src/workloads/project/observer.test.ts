@@ -124,7 +124,7 @@ it("proves a failed release that stays at most every 15 s", async () => {
   const { clock, observe } = await observing({ outcome: "failed", release: APPLIED });
   const proofs = [];
   for (const ms of [0, 14_999, 1]) {
-    await clock.advance(ms);
+    clock.advance(ms);
     proofs.push(await observe());
   }
   const proven = { recovering: { proven: [{ revision: 1 }, { revision: 2 }] }, overdue: undefined };
@@ -150,9 +150,9 @@ it.each<[string, Situation, object]>([
 
 it("measures a step from its first observation", async () => {
   const { clock, observer } = await observing({ release: { step: "Clear" } });
-  await clock.advance(500);
+  clock.advance(500);
   const { memory } = await observer.observe(undefined);
-  await clock.advance(1000);
+  clock.advance(1000);
   const later = [await observer.observe(memory), await observer.observe({ ...memory, key: "another step" })];
   expect(later).toMatchObject([1000, 0].map((stepMs) => ({ observation: { type: "Clear", stepMs } })));
 });
