@@ -64,7 +64,10 @@ function isVariableChanged({ name, next, old, words: [variable, how] }: Claim): 
 function isValueChanged({ name, next, old, step, words: [key, from, to] }: Claim): boolean {
   const shown = (service: Service | undefined): string => (service && SHOWN[key!]!(service)) ?? "none";
   const earlier = key === "hosts" || key === "ports" ? routedVersions(step) : [step.from];
-  return Boolean(old && next) && to === shown(next) && earlier.some((version) => from === shown(version[name]));
+  if (old === undefined || next === undefined) return false;
+  // An old published port that has stayed also leads to the container port of the failed version.
+  const forms = earlier.flatMap(({ [name]: service }) => [service, service && { ...service, port: old.port }]);
+  return to === shown(next) && forms.some((service) => from === shown(service));
 }
 
 /** Whether a release has replaced each container of a service. A failed release may have left those that it needs. */
