@@ -303,3 +303,16 @@ it("counts a workload as changed if its dry run changes it, and gates no service
   const decision = decidePlan({ ...state, attempts: [attempt(workload("db"), "changed")], members: [], pods: [] });
   expect([checkpoint(decision)?.changed, decision.status?.gatedServices]).toEqual([["web", "db"], []]);
 });
+
+it.each<[string, Change]>([
+  ["the switch", { hasSwitched: true }],
+  ["another task", { held: ["web"] }],
+])("a task stays due although a rollback has deleted its Job, and plans again after %s", (_, change) => {
+  const seed = job("seed", true);
+  const state = releasing([seed], { ...AUTOMATIC_ROLLBACK, step: "Replan", omitted: ["seed"], ...change });
+  const revisions = [{ ...entry(2), completedTasks: ["seed"] }];
+  const project = { ...state.project, status: { ...state.project.status, revisions, dueTasks: ["seed"] } };
+  const attempts: Attempt[] = [{ object: seed, result: "changed" }];
+  const decision = decidePlan({ ...state, project, attempts, members: [], pods: [] });
+  expect([checkpoint(decision)?.omitted, decision.status?.dueTasks]).toEqual([["seed"], ["seed"]]);
+});

@@ -219,8 +219,8 @@ export function decidePlan(planned: Planned): Decision {
   // The data may have been restored since the tasks of a newer revision ran.
   const isForward =
     isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
-  // By the switch, the workloads of the omitted tasks are gone, so this plan cannot tell which of them are due.
-  const stillDue = release.hasSwitched ? (project.status?.dueTasks ?? []) : [];
+  // The workloads of the tasks that an earlier plan has omitted are gone, so this one cannot tell which are due.
+  const stillDue = (project.status?.dueTasks ?? []).filter((name) => release.omitted?.includes(name));
   const dueTasks = [...new Set([...due, ...stillDue, ...(isForward ? omitted : [])])];
   return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
