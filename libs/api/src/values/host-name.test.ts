@@ -14,3 +14,8 @@ it.each(["bücher.test:80", "ada@bücher.test", "bücher.test/a", "bü cher.test
   "turns %s into no valid name",
   (text) => expect(canonicalHost(text)).toBe(text),
 );
+
+it("converts no name that is too long for DNS, since Punycode takes quadratic time", () => {
+  expect(canonicalHost("ü".repeat(254))).toMatch(/^xn--/);
+  expect(canonicalHost("ü".repeat(255))).toBe("ü".repeat(255));
+});

@@ -21,7 +21,8 @@ function membersOf(live: KubeObject[], error?: ErrorCode, response = { status: 2
     async patch(_: string, { body, fieldManager, type }: Sent) {
       if (error) throw new TriremeError(error, "x".repeat(3000));
       sent.push({ fieldManager, body });
-      return type === "apply" ? { ...live[0], ...body } : live[0];
+      const written = type === "apply" ? { ...live[0]!, ...body } : live[0]!;
+      return withMetadata(written, { resourceVersion: "8" });
     },
   });
   const raw = async (_: string, path: string) => (sent.push(path), { ...response, body: Buffer.from(response.body) });
@@ -58,10 +59,9 @@ it("sends nothing once it is no longer the leader, or its project is gone", asyn
 it("applies with the version that it has read, and keeps the replicas of an autoscaled service first", async () => {
   const { members, sent } = membersOf([withMetadata(workload("web", {}, { replicas: 5 }), { resourceVersion: "7" })]);
   await members.apply([workload("web", {}, { replicas: undefined })]);
-  const metadata = { resourceVersion: "7" };
   expect(sent).toMatchObject([
-    { fieldManager: "tri-autoscale", body: { metadata, spec: { replicas: 5 } } },
-    { body: { metadata, spec: { replicas: undefined } } },
+    { fieldManager: "tri-autoscale", body: { metadata: { resourceVersion: "7" }, spec: { replicas: 5 } } },
+    { body: { metadata: { resourceVersion: "8" }, spec: { replicas: undefined } } },
   ]);
 });
 

@@ -179,6 +179,17 @@ it("keeps the old route and the pods that have passed if the new route is reject
   expect([result(decision), deleted(decision)]).toEqual(["Failed failed", []]);
 });
 
+it("repeats an unavailable write for a minute, and a deletion for another", () => {
+  const state = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true });
+  const at = (stepMs: number, ...attempts: Attempt[]) => {
+    const decision = decideSwitch({ ...state, attempts, members: MEMBERS, stepMs });
+    return [result(decision), ...deleted(decision)].join("");
+  };
+  const outage: Attempt = { object: ingress("front"), result: "unavailable", message: "down" };
+  expect([at(59_999, outage), at(60_000, outage)]).toEqual(["", "Failed failed"]);
+  expect([at(120_000), at(120_001)]).toEqual(["Ingress/web", "Failed failed"]);
+});
+
 it("stores the switch so that a leader of 0.5.0 plans again", () => {
   const { release } = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true, held: [] });
   expect(storedRelease(release)).toMatchObject({ step: "Verify", held: WAITING.deferred });
