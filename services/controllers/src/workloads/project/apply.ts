@@ -182,7 +182,9 @@ export function decidePlan(planned: Planned): Decision {
   if (rejected.length === 0)
     obstacles.push(...lostSites(members, membersAfter(planned, members)), ...blockedByNodes(planned));
   if (obstacles.length > 0) {
-    if (!hasChangedNothing(release)) return fail(planned, obstacles);
+    // A restore precedes this plan. It has stopped workloads and replaced the data, which the history must show.
+    const hasRestored = release.step === "Replan" && project.spec.restore !== undefined;
+    if (hasRestored || !hasChangedNothing(release)) return fail(planned, obstacles);
     return {
       status: finish(planned, "Failed", "nothing was applied", {
         revisions: isRollback || project.spec.restore ? unapplied(project) : withoutRequested(project),

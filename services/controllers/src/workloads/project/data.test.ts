@@ -1,5 +1,6 @@
 import type { KubeObject, ProjectBackupVolume, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
 import { cancelPatch } from "@trireme/contracts";
+import { hasOlderData } from "@trireme/release";
 import { expect, it } from "vitest";
 import {
   AUTOMATIC_ROLLBACK,
@@ -12,6 +13,7 @@ import {
   member,
   releasing,
   result,
+  source,
   workload,
 } from "../../../testing/project-fixture.ts";
 import type { Attempt } from "./apply.ts";
@@ -231,4 +233,18 @@ it.each<[Change, string, string]>([
     gate,
     "Cancelled",
   ]);
+});
+
+it("records a restore although the plan after it is refused", () => {
+  const state = releasing([web], { ...ROLLBACK, step: "Replan", source: source(1) }, WITH_DATA);
+  const revisions = [
+    entry(1, "good"),
+    entry(2, "good"),
+    { ...entry(1), generation: 2, rollback: true, restored: true },
+  ];
+  const project = { ...state.project, status: { ...state.project.status, revisions } };
+  const attempts: Attempt[] = [{ object: web, result: "rejected", message: "no" }];
+  const { status } = decidePlanWithData({ ...state, project, attempts, members: [], pods: [], hasBackups: true });
+  expect(hasOlderData(status!.revisions!, 2)).toBe(true);
+  expect(status).toMatchObject({ phase: "Failed", message: expect.stringMatching(/^the rollback to revision 1 has/) });
 });
