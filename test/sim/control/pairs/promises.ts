@@ -104,9 +104,17 @@ function runsOnceAndFirst({ name, next, step }: Claim): boolean {
   );
 }
 
+/** Whether the previous step has returned from another form of a task. A return leaves such a task out. */
+function wasLeftOut({ name, old, step }: Claim): boolean {
+  const previous = step.steps.at(-2);
+  if (old?.role !== "task" || previous === undefined) return false;
+  const hasReturned = previous.command.startsWith("tri rollback") || previous.outcome === "undone";
+  return hasReturned && JSON.stringify(previous.from[name]) !== JSON.stringify(previous.to[name]);
+}
+
 function isNew(claim: Claim): boolean {
   const { next, old, words } = claim;
-  if (old !== undefined || next === undefined) return false;
+  if (next === undefined || (old !== undefined && !wasLeftOut(claim))) return false;
   const isShown = words[0] === imageOf(next) && words[1] === SHOWN["ports"]!(next);
   return isShown && (next.role !== "task" || runsOnceAndFirst(claim));
 }
