@@ -1,4 +1,4 @@
-import type { KubeObject, ProjectSpec } from "@trireme/api";
+import type { Job, KubeObject, ProjectSpec } from "@trireme/api";
 import { ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { previousRevision } from "@trireme/release";
 import { expect, it } from "vitest";
@@ -100,6 +100,38 @@ it("holds a service that stops first until each task before it has completed", (
     return due.map(({ object }) => object.metadata.name).join(" ");
   });
   expect(passes).toEqual(["schema db", "schema seed db", "schema seed web db"]);
+});
+
+it.each([
+  ["new", false],
+  ["changed", true],
+])("applies a %s scheduled service only after its task, and holds no server for that", (_, exists) => {
+  const { spec } = after("migrate", job("report", false)) as Job;
+  const report = member("CronJob", "report", ofService("report"), { spec: { jobTemplate: { spec } } });
+  const objects = [job("migrate", false), report, after("migrate", web)];
+  const attempts = objects.map((one) => attempt(one, "changed"));
+  let state = releasing(objects);
+  const passes = [1, 2].map(() => {
+    const members = exists ? objects : [];
+    state = { ...state, release: checkpoint(decidePlan({ pods: [], ...state, attempts, members }))! };
+    const due = dueObjects(state).map((one) => attempt(one, "changed"));
+    state = { ...state, release: checkpoint(decideApply({ ...state, attempts: due, pods: [] }))! };
+    return due.map(({ object }) => object.metadata.name).join(" ");
+  });
+  expect(passes).toEqual(["migrate web", "migrate report web"]);
+});
+
+it.each([
+  ["has the Job of another version", job("seed", true), ["web", "seed"]],
+  ["has no Job", undefined, ["web"]],
+])("the changed workloads of a rollback that omits a task which %s", (_, before, changed) => {
+  const seed = job("seed", true);
+  const state = releasing([seed], { step: "Plan", kind: "Rollback" });
+  const revisions = [2, 1].map((number) => ({ ...entry(number), completedTasks: ["seed"] }));
+  const project = { ...state.project, status: { ...state.project.status, revisions } };
+  const attempts: Attempt[] = [{ object: seed, before, result: before ? "replaced" : "changed" }];
+  const decision = decidePlan({ ...state, project, attempts, members: [], pods: [] });
+  expect(checkpoint(decision)).toMatchObject({ omitted: ["seed"], changed });
 });
 
 it("holds a service that stops first for a completed task only if that task runs again", () => {

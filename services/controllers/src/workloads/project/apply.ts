@@ -84,7 +84,7 @@ export function restartsOf({ project, release }: Pick<InRelease, "project" | "re
 }
 
 const isAmong = (names: readonly string[] | undefined, object: KubeObject): boolean =>
-  isRolledOut(object) && (names?.includes(object.metadata.name) ?? false);
+  (isRolledOut(object) || object.kind === "CronJob") && (names?.includes(object.metadata.name) ?? false);
 
 type Present = Pick<Running, "members" | "pods">;
 
@@ -133,7 +133,8 @@ function membersAfter(state: InRelease, members: readonly KubeObject[]): KubeObj
 
 /**
  * Returns the workloads that wait for a task, if one of them stops first. The new pods of the others are held by their
- * scheduling gate, but its old pod would be gone by then.
+ * scheduling gate, but its old pod would be gone by then. A scheduled service is always held, since a run that waits at
+ * its gate would outlast a rollback.
  */
 function heldWorkloads(planned: Attempted, members: readonly KubeObject[], replaced: readonly KubeObject[]): string[] {
   const objects = appliedObjects(planned);
@@ -143,14 +144,17 @@ function heldWorkloads(planned: Attempted, members: readonly KubeObject[], repla
     return isDone && !replaced.includes(before!) ? [] : object.metadata.name;
   });
   const waiting = dependentsOf(tasks, objects);
-  const stops = ({ object, result }: Attempt): boolean =>
-    result !== "unchanged" &&
-    object.kind !== "Job" &&
-    isAmong(waiting, object) &&
+  // The dependencies of manifests can form a cycle.
+  if (tasks.every((name) => waiting.includes(name))) return [];
+  const changing = planned.attempts.flatMap(({ object, result }) =>
+    result !== "unchanged" && isAmong(waiting, object) ? object : [],
+  );
+  const stops = (object: KubeObject): boolean =>
+    !["CronJob", "Job"].includes(object.kind!) &&
     !startsFirst(object) &&
     members.some((one) => isAmong([object.metadata.name], one));
-  // The dependencies of manifests can form a cycle.
-  return planned.attempts.some(stops) && tasks.some((name) => !waiting.includes(name)) ? waiting : [];
+  if (changing.some(stops)) return waiting;
+  return changing.flatMap(({ kind, metadata }) => (kind === "CronJob" ? metadata.name : []));
 }
 
 type Planned = Attempted & Running;
@@ -208,13 +212,16 @@ export function decidePlan(planned: Planned): Decision {
   const jobs = members
     .filter((one) => one.kind === "Job" && isAmong(repeated, one))
     .map(({ metadata }) => metadata.name);
+  const leftBehind = attempts.flatMap(({ before, object, result }) =>
+    before !== undefined && result !== "unchanged" && isAmong(omitted, object) ? object.metadata.name : [],
+  );
   const { gatedServices, ...next } = planWorkloads({
     ...planned,
     attempts: attempts.filter(({ object }) => !isAmong(omitted, object)),
     release: {
       ...release,
       omitted: [...omitted],
-      changed: [...release.changed, ...repeated],
+      changed: [...release.changed, ...repeated, ...leftBehind],
       stale: [...(release.stale ?? []), ...jobs],
     },
   });

@@ -187,10 +187,13 @@ it.each([
   },
 );
 
+const OMITS_CHANGED: Change = { ...ROLLBACK, changed: ["migrate"], omitted: ["migrate"] };
+
 it.each<[string, Change, Partial<ProjectRevision>, string[], string?]>([
   ["lacks a task", ROLLBACK, {}, [], "added"],
-  ["omits a changed task", { ...ROLLBACK, omitted: ["migrate"] }, {}, [], "migrate, added"],
-  ["omits a task that is due", { ...ROLLBACK, omitted: ["migrate"] }, {}, ["migrate"], "added"],
+  ["omits a changed task", OMITS_CHANGED, {}, [], "migrate, added"],
+  ["omits an unchanged task", { ...ROLLBACK, omitted: ["migrate"] }, {}, [], "added"],
+  ["omits a task that is due", OMITS_CHANGED, {}, ["migrate"], "added"],
   ["has restored the data", ROLLBACK, { restored: true }, []],
   ["goes to a newer revision", ROLLBACK, { revision: 3 }, []],
   ["is automatic", AUTOMATIC_ROLLBACK, {}, []],

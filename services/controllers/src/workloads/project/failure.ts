@@ -129,8 +129,10 @@ export function migrationWarnings(state: InRelease): string[] {
   if (release.kind !== "Rollback" || target === undefined || target.restored || left!.revision <= target.revision)
     return [];
   const own = serviceNames(state.version.objects);
+  // An unchanged task is also omitted if it has no workload.
   const differs = (name: string) =>
-    !own.includes(name) || (release.omitted?.includes(name) && !dueTasks.includes(name));
+    !own.includes(name) ||
+    (release.changed.includes(name) && release.omitted?.includes(name) && !dueTasks.includes(name));
   const tasks = left!.completedTasks?.filter(differs);
   if (!tasks?.length) return [];
   const cause = `the task ${tasks.join(", ")} of revision ${left!.revision} may have changed the data`;
