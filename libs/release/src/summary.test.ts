@@ -76,6 +76,7 @@ it.each([
   [TASK, `${TASK}, command: a`, "command changed | runs again"],
   [DAILY, `${DAILY}, command: a`, "command changed | changes from its next run on"],
   [DAILY, DAILY.replace("daily", "hourly"), "schedule @daily -> @hourly"],
+  [DAILY, `${DAILY}, scale: 2`, "replicas 1 -> 2"],
   [DAILY, TASK, "schedule @daily -> none | mode scheduled -> task | runs again"],
 ])("describes the change from %s to %s", (from, to, expected) => {
   expect(textOf(changesOf(objectsOf(from), objectsOf(to)))).toBe(expected);

@@ -2,9 +2,11 @@
 import {
   type ConfigMap,
   type Container,
+  type CronJob,
   type Deployment,
   type HorizontalPodAutoscaler,
   type Ingress,
+  type Job,
   type KubeObject,
   MAX_CHANGES,
   MAX_CHANGE_LENGTH,
@@ -177,7 +179,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
     secrets: new Map(references.flatMap(({ key, name: version }) => (isOwn(version) ? [] : [[key, version]]))),
     replicas: autoscaler
       ? `${autoscaler.spec.minReplicas ?? 1} to ${autoscaler.spec.maxReplicas}`
-      : workload.spec.replicas,
+      : (workload.spec.replicas ?? completionsOf(found!)),
     policy: ofKind<NetworkPolicy>("NetworkPolicy")[0],
     ports: ofKind<Service>("Service").flatMap(publishedPorts),
     hosts: ofKind<Ingress>("Ingress").flatMap(({ spec }) => (spec?.rules ?? []).flatMap(({ host }) => host ?? [])),
@@ -190,6 +192,11 @@ function stateOf(name: string, all: readonly KubeObject[]) {
       ]),
     ),
   };
+}
+
+/** Returns the pods of each run of a task or a scheduled service. */
+function completionsOf(workload: KubeObject): number | undefined {
+  return (((workload as CronJob).spec.jobTemplate ?? workload) as Job).spec.completions;
 }
 
 function compareService(old: State | undefined, next: State | undefined, changes: readonly ObjectChange[]): Line[] {

@@ -13,7 +13,15 @@ import {
   withMembers,
   writtenVolumes,
 } from "@trireme/contracts";
-import { SINGLETON, type StatefulSet, isFailedJob, podSpecOf, withSundayAsZero } from "@trireme/api";
+import {
+  SINGLETON,
+  type StatefulSet,
+  isFailedJob,
+  parseCronSchedule,
+  podSpecOf,
+  timeZoneOffsets,
+  withSundayAsZero,
+} from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -238,9 +246,15 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
 }
 
 function cronJobSpec(source: Value, spec: object): object {
+  const given = source.require("x-trireme.schedule");
+  const schedule = withSundayAsZero(given.text);
+  const parsed = parseCronSchedule(schedule);
+  if (typeof parsed === "string") given.fail(parsed, 'use the five fields of cron, such as "30 2 * * *", or "@daily"');
+  const zone = source.given("x-trireme.timezone");
+  if (zone && timeZoneOffsets(zone.text) === undefined) zone.invalid("the name of a time zone, such as Europe/Berlin");
   return {
-    schedule: withSundayAsZero(source.require("x-trireme.schedule").text),
-    timeZone: source.given("x-trireme.timezone")?.text,
+    schedule,
+    timeZone: zone?.text,
     // Two runs would write the same volumes.
     concurrencyPolicy: "Forbid",
     jobTemplate: { spec },

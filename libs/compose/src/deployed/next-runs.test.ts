@@ -23,6 +23,17 @@ it.each([
   expect(textsOf(service(keys))).toEqual([`report: ${expected}`]);
 });
 
+it.each([
+  ["schedule: '@reboot'", /x-trireme\.schedule: .*@reboot/],
+  ["schedule: 0 3 * * *, timezone: Berlin", 'x-trireme.timezone: invalid value "Berlin"'],
+])("refuses %s at its key", (keys, message) => {
+  expect(() => service(keys)).toThrow(message);
+});
+
+it("announces no run of a service without replicas", () => {
+  expect(textsOf(service("schedule: 0 3 * * *", "a, scale: 0"))).toEqual(["report: no next run"]);
+});
+
 it("stores the weekday 7 in the form that Kubernetes accepts", () => {
   const sunday = service("schedule: 0 3 * * 7");
   expect([sunday.spec.schedule, ...textsOf(sunday)]).toEqual(["0 3 * * 0", "report: next run 2026-01-04 03:00 UTC"]);

@@ -39,7 +39,7 @@ export function timetableOf(cronJob: CronJob): Timetable | { invalid: "schedule"
 export function nextRunOf(cronJob: CronJob, now: number): number | undefined {
   const { metadata, spec, status } = cronJob;
   const timetable = timetableOf(cronJob);
-  if (spec.suspend || "invalid" in timetable) return undefined;
+  if (spec.suspend || spec.jobTemplate.spec?.completions === 0 || "invalid" in timetable) return undefined;
   const { schedule, offsetAt } = timetable;
   const last = status?.lastScheduleTime ?? metadata.creationTimestamp;
   if (schedule.type !== "interval" || last === undefined) return nextStart(schedule, offsetAt, now);

@@ -110,12 +110,11 @@ describe("the volume of another project", () => {
 });
 
 it("a scheduled service is a CronJob that keeps its data", () => {
-  const job = (volume: string, schedule = "@daily") =>
-    `services: {job: {image: a, volumes: [${volume}:/d], x-trireme: {schedule: "${schedule}"}}}\nvolumes: {a: {}, b: {}}`;
+  const job = (volume: string) =>
+    `services: {job: {image: a, volumes: [${volume}:/d], x-trireme: {schedule: "@daily"}}}\nvolumes: {a: {}, b: {}}`;
   const first = applied(job("a"));
   expect(first.objects.find(podSpecOf)).toMatchObject({ kind: "CronJob", spec: { concurrencyPolicy: "Forbid" } });
   expect(() => applied(job("b"), {}, first)).toThrow("has its data in the volume a");
-  expect(() => applied(job("a", "often"))).toThrow("spec.schedule");
 });
 
 it.each([
