@@ -1,4 +1,4 @@
-import { type CronJob, type Deployment, RESTARTED_AT } from "@trireme/api";
+import { type CronJob, type Deployment, JOB_DEFINITION, RESTARTED_AT } from "@trireme/api";
 import { COMPOSE_MANAGER } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { Facts } from "./facts.ts";
@@ -69,4 +69,16 @@ it.each([
   });
   const facts = { now: 0, jobs: jobs.toReversed() } as unknown as Facts;
   expect(diagnoseCronJob(facts, cronJob as unknown as CronJob)).toMatchObject({ healthy, message });
+});
+
+it.each([
+  ["BackoffLimitExceeded", {}, "has failed"],
+  ["DeadlineExceeded", { activeDeadlineSeconds: 0 }, "was stopped for a newer version"],
+])("names no Job when the run of a compose service ends with %s", (reason, change, text) => {
+  const cronJob = object("CronJob", "report", "", "", { schedule: "0 3 * * *", jobTemplate: { spec: runs("a") } });
+  Object.assign(cronJob.metadata, { annotations: { [JOB_DEFINITION]: "1" } });
+  const status = { conditions: [{ type: "Failed", status: "True", reason, message: "Job has ended" }] };
+  const jobs = [{ ...object("Job", "report-1", "report", "", { ...runs("a"), ...change }), status }];
+  const { message } = diagnoseCronJob({ now: 0, jobs } as unknown as Facts, cronJob as unknown as CronJob);
+  expect(message).toContain(`its last run ${text};`);
 });

@@ -16,6 +16,7 @@ import {
   isPodCompleted,
   isReleased,
   isStopped,
+  isSuperseded,
   replicatedClaimOf,
 } from "@trireme/contracts";
 import { diagnoseDatabase } from "./database.ts";
@@ -94,14 +95,15 @@ export function diagnoseCronJob(facts: Facts, cronJob: CronJob): Diagnosis {
   if (cronJob.spec.suspend) return healthy(cronJob, isStopped(cronJob) ? "is stopped" : "is suspended");
   const startOf = ({ metadata }: Job): string => metadata.creationTimestamp ?? "";
   const runs = ownedBy(facts.jobs, cronJob).toSorted((a, b) => startOf(a).localeCompare(startOf(b)));
-  const latest = runs.length === 0 ? undefined : diagnoseJob(facts, { ...runs.at(-1)!, kind: "Job" });
+  const latest = runs.length === 0 ? undefined : diagnoseJob(facts, { ...runs.at(-1)!, kind: "Job" }, cronJob);
   const next = describeNextRun(cronJob, facts.now);
   if (latest === undefined) return healthy(cronJob, `is scheduled; ${next}`);
   const { causes, healthy: isHealthy, message } = latest;
   return problem(cronJob, `is scheduled, and its last run ${message}; ${next}`, { causes, healthy: isHealthy });
 }
 
-export function diagnoseJob(facts: Facts, job: Job): Diagnosis {
+/** `service` is the CronJob of a scheduled run. */
+export function diagnoseJob(facts: Facts, job: Job, service: KubeObject = job): Diagnosis {
   if (isConditionTrue(job.status, "Complete")) return healthy(job, "has completed");
   if (isStopped(job)) return healthy(job, "is stopped");
   if (job.spec.suspend) {
@@ -111,7 +113,8 @@ export function diagnoseJob(facts: Facts, job: Job): Diagnosis {
   const causes = podProblems(facts, job, job, 1);
   const failed = findCondition(job.status, "Failed");
   if (failed?.status === "True") {
-    const isOfAttempts = failed.reason === "BackoffLimitExceeded" && isComposeService(job);
+    if (isSuperseded(job) && isComposeService(service)) return problem(job, "was stopped for a newer version");
+    const isOfAttempts = failed.reason === "BackoffLimitExceeded" && isComposeService(service);
     return problem(job, isOfAttempts ? "has failed" : `has failed: ${failed.message}`, { causes });
   }
   return causes.length > 0 ? problem(job, "has not completed", { causes }) : healthy(job, "is running");

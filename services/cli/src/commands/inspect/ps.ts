@@ -97,7 +97,7 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
   if (all.length === 0) await requireProject(scope);
   const workloads = isListing ? [...targets.map((one) => one.owner ?? one), ...listed] : [];
   const idle = workloads.map(({ object }) => object).filter((one) => isStopped(one) || scheduleOf(one));
-  const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
+  const pods = options.all || words.length > 0 ? all : withoutPast(all);
   if (options.services) for (const name of new Set(pods.flatMap(servicesOf))) printLine(name);
   else if (options.quiet) for (const { metadata } of pods) printLine(metadata.name);
   else if (!isTable(options.output))
@@ -116,6 +116,21 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
         : `No pods found${scope.namespace ? "; -A includes all projects" : ""}.`,
     );
   for (const line of [...scalingLines(scope, autoscalers, pods), ...problems]) printNote(line);
+}
+
+/** Leaves out the pods that have completed, and the failed runs of a schedule that a later run has followed. */
+export function withoutPast(pods: readonly Pod[]): Pod[] {
+  const scheduleKeyOf = ({ metadata }: Pod): string | undefined => {
+    const name = cronJobOfRun(metadata.labels?.["job-name"] ?? "");
+    return name && `${metadata.namespace}/${name}`;
+  };
+  const runs = Map.groupBy(pods, scheduleKeyOf);
+  const isFollowed = (pod: Pod, key = scheduleKeyOf(pod)): boolean =>
+    key !== undefined &&
+    runs.get(key)!.some(({ metadata }) => metadata.creationTimestamp! > pod.metadata.creationTimestamp!);
+  return pods.filter(
+    (pod) => pod.status?.phase !== "Succeeded" && !(pod.status?.phase === "Failed" && isFollowed(pod)),
+  );
 }
 
 /** Returns a line for each autoscaled service that has a listed pod. */

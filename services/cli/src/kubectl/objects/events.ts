@@ -71,6 +71,8 @@ function subjectInFile({ kind = "", name = "" }: Event["involvedObject"], owner:
 }
 
 function messageInFile({ message = "", reason }: Event): string {
+  if (reason === "BackoffLimitExceeded") return "The run has failed";
+  if (reason === "DeadlineExceeded") return "The run was stopped";
   if (reason === "FailedScheduling") return schedulingCause(message);
   return reason === "Unhealthy" ? message.replace(/^\w+ probe\b/, "Check") : message;
 }

@@ -52,11 +52,11 @@ it("shows the last failure without escape sequences, and the changes before it i
   What changed before it:
     41  43s ago  ann updated statefulset/db: spec.template
 
-  If the newest change is the cause, revert it:
+  If the newest change is the cause, revert the whole command that made it:
     tri undo 41`);
 });
 
 it("suggests a rollback if the configuration of a compose project has changed", async () => {
   const fields = ["spec.template.metadata.annotations[trireme.dev/config-checksum]"];
-  expect(await explain(true, fields)).toMatch(/revert it:\n {4}tri rollback shop$/);
+  expect(await explain(true, fields)).toMatch(/made it:\n {4}tri rollback shop$/);
 });

@@ -83,7 +83,7 @@ export function formatFailure(
     "  What changed before it:",
     ...changes.map((line) => `    ${plainLine(line)}`),
     "",
-    "  If the newest change is the cause, revert it:",
+    "  If the newest change is the cause, revert the whole command that made it:",
     `    ${paint("cyan", plainLine(fix))}`,
   ];
 }
