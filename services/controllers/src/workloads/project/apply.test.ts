@@ -348,3 +348,14 @@ it.each<[string, Change]>([
   const decision = decidePlan({ ...state, project, attempts, members: [], pods: [] });
   expect([checkpoint(decision)?.omitted, decision.status?.dueTasks]).toEqual([["seed"], ["seed"]]);
 });
+
+it.each([
+  ["gets a fixed number of replicas", web, ["HorizontalPodAutoscaler/web"]],
+  ["is renamed", workload("front"), []],
+])("the members that go first if an autoscaled service %s", (_, object, obsolete) => {
+  const spec = { scaleTargetRef: { kind: "Deployment", name: "web" } };
+  const members = [web, member("HorizontalPodAutoscaler", "web", ofService("web"), { spec })];
+  const state = releasing([object], { step: "Plan" }, { removeOrphans: true });
+  const decision = decidePlan({ ...state, attempts: [attempt(object, "changed")], members, pods: [] });
+  expect(checkpoint(decision)?.obsolete).toEqual(obsolete);
+});

@@ -1,6 +1,7 @@
 /** The steps that check a version against the API, make room for it and apply it. Pure. */
 import {
   COMPLETED,
+  type HorizontalPodAutoscaler,
   type Ingress,
   type Job,
   type KubeObject,
@@ -263,6 +264,13 @@ function deferredAmong(waiting: string[], planned: Planned, starting: readonly K
   return openings(after, mixed).length > 0 ? waiting : deferred;
 }
 
+/** A removed service serves until the verdict, and keeps its autoscaler for that long. */
+function scalesRemovedService(member: KubeObject, objects: readonly KubeObject[]): boolean {
+  if (member.kind !== "HorizontalPodAutoscaler") return false;
+  const { name } = (member as HorizontalPodAutoscaler).spec.scaleTargetRef;
+  return !objects.some((one) => isAmong([name], one));
+}
+
 /** Returns the next step of an accepted plan: which members go first, which objects wait, and which pods are gated. */
 function planWorkloads(planned: Planned): Release & { readonly gatedServices: string[] } {
   const { attempts, members, release, version } = planned;
@@ -291,7 +299,7 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
   );
   // A restricted path would be open until its new route is applied, so the old route stays until the verdict.
   const shielding = shieldingMembers(members, inTheWay);
-  const cleared = inTheWay.filter((one) => !shielding.includes(one));
+  const cleared = inTheWay.filter((one) => !shielding.includes(one) && !scalesRemovedService(one, objects));
   const gone = [...replaced.filter((one) => !waits(one)), ...cleared.filter((one) => !isAmong(held, one))];
   const obsolete = gone.map(({ metadata }) => metadata.uid!);
   const changed = [
