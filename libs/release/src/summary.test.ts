@@ -1,6 +1,6 @@
 /** Goal: each change of a file has its sentence. Method: convert two versions of one service, and compare them. */
 import { type KubeObject, MAX_CHANGES, MAX_CHANGE_LENGTH, jsonEqual } from "@trireme/api";
-import { NAME_LABEL, STOPPED } from "@trireme/contracts";
+import { BACKUP_EXCLUDED, NAME_LABEL, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { converted, fileOf, objectOf } from "../testing/projects.ts";
 import { WATCH_MANAGER } from "./overrides.ts";
@@ -107,6 +107,12 @@ it("finds the files of a container by their paths, and shows the content only of
     ["secret /run/key changed", undefined],
     ["secret text changed", undefined],
   ]);
+});
+
+it("says that a volume is no longer backed up", () => {
+  const claim = (annotations: object) => objectOf("PersistentVolumeClaim", "data", {}, { annotations });
+  const changes = changesOf([claim({})], [claim({ [BACKUP_EXCLUDED]: "true" })]);
+  expect(textOf(changes)).toBe("volume data: changed, backup on -> off");
 });
 
 it("names the image and the ports of a new service", () => {

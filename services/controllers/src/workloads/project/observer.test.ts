@@ -1,6 +1,7 @@
 /** Goal: each step gets the facts that it decides on. Method: observe a stored Project with scripted members. */
 import type { KubeObject, Project, ProjectRevision, ProjectSpec, Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { GRADE, type Probe } from "@trireme/health";
 import { type ProjectStore, WEB_CODEC, writeVersion } from "@trireme/release";
 import { expect, it } from "vitest";
@@ -10,6 +11,7 @@ import {
   SERVICE,
   entry,
   live,
+  member,
   pod,
   releasing,
   version,
@@ -25,6 +27,11 @@ const inShop = (object: KubeObject) => ({
 });
 const objectsOf = (hostname: string): KubeObject[] => [inShop(workload("web", { hostname })), inShop(SERVICE)];
 
+function claimOf(storageClassName: string): KubeObject {
+  const annotations = { [VOLUME_ANNOTATIONS.source]: "volume:data" };
+  return member("PersistentVolumeClaim", "data", { annotations }, { spec: { storageClassName } });
+}
+
 interface Situation {
   /** That of revision 2, which runs. Revision 1 is good. */
   readonly outcome?: ProjectRevision["outcome"];
@@ -35,9 +42,11 @@ interface Situation {
   readonly grades?: number[];
   readonly members?: object;
   readonly isFull?: boolean;
+  /** The storage classes of a volume in the two revisions. */
+  readonly classes?: [string, string];
 }
 
-async function observing({ grades = [GRADE.answer], isFull, members, outcome, release, spec }: Situation) {
+async function observing({ classes, grades = [GRADE.answer], isFull, members, outcome, release, spec }: Situation) {
   const stored: Secret[] = [];
   const secrets = { list: async () => ({ items: stored }), create: async (one: Secret) => stored.push(one) };
   const store = {
@@ -46,8 +55,9 @@ async function observing({ grades = [GRADE.answer], isFull, members, outcome, re
     secrets,
     projects: { get: async () => project },
   } as unknown as ProjectStore;
-  const first = await writeVersion(store, version(...objectsOf("a")));
-  const source = await writeVersion(store, version(...objectsOf("b")));
+  const claims = (classes ?? []).map((storageClassName) => inShop(claimOf(storageClassName)));
+  const first = await writeVersion(store, version(...objectsOf("a"), ...claims.slice(0, 1)));
+  const source = await writeVersion(store, version(...objectsOf("b"), ...claims.slice(1)));
   if (isFull) secrets.create = () => Promise.reject(new TriremeError("Forbidden", "exceeded quota"));
   const { metadata, status } = releasing([], { step: "Done", source, ...release }).project;
   const revisions = [
@@ -161,4 +171,10 @@ it("requests one backup for all attempts of a release", async () => {
   const { observe } = await observing({ release: { step: "Backup" } });
   const request = { metadata: { uid: "uid-1" }, spec: { cause: "Release" } };
   expect([await observe(), await observe()]).toMatchObject([{ type: "Backup", request }, { request }]);
+});
+
+it("returns from a failed release with the storage class to which a volume has moved", async () => {
+  const { observe } = await observing({ release: { step: "Return" }, classes: ["local", "shared"] });
+  const objects = [{}, {}, { spec: { storageClassName: "shared" } }];
+  expect(await observe()).toMatchObject({ type: "Return", target: { revision: 1, version: { objects } } });
 });
