@@ -19,6 +19,7 @@ import {
   addressesOf,
   environmentOf,
   imageOf,
+  mostPods,
   namesOf,
 } from "./versions.ts";
 
@@ -80,8 +81,12 @@ const isServed = ({ name, step }: Claim): boolean =>
   returnsWithDowntime(step, name) ||
   keptAddresses(step).every(([address, owner]) => owner !== name || failedVisits(step, address).length === 0);
 
-/** Whether the old containers had ended when the first new one started. That is what the downtime is for. */
-function stopsFirst({ name, step }: Claim): boolean {
+/**
+ * Whether the old containers had ended when the first new one started. That is what the downtime is for, unless the
+ * service may have several replicas anyway.
+ */
+function stopsFirst({ name, next, step }: Claim): boolean {
+  if (next !== undefined && mostPods(next) > 1) return true;
   const firstStart = Math.min(...startedRuns(step, name).map(({ startedAt }) => startedAt));
   return earlierRuns(step, name).every(({ endedAt }) => endedAt <= firstStart);
 }
