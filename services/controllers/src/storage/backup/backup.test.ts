@@ -150,6 +150,44 @@ describe("a backup", () => {
     expect(world.run().status).toMatchObject({ volumes: [{ reason: "VolumeBusy" }, {}], nodes: [{ name: "n2" }] });
   });
 
+  it.each([
+    ["BackupsDisabled", { settings: x.clusterSettings({ "backup.peers": "off" }) }],
+    ["NoVolumes", { members: [] }],
+  ])("fails at once with the reason %s", (reason, changes) => {
+    const conditions = [{ type: "Finished", status: "True", reason: "Failed" }];
+    expect(Object.assign(new World(), { changes }).request().status).toMatchObject({ reason, conditions });
+  });
+
+  it("fails after a day", () => {
+    const world = new World().request();
+    world.now += 24 * HOUR;
+    expect(world.run().status.phase).toBe("Running");
+    world.now += 1;
+    expect(world.run().status).toMatchObject({ phase: "Failed", reason: "Timeout" });
+  });
+
+  it("blames a lost node only for its own volumes, and keeps the failure that it has reported", () => {
+    const world = new World().request();
+    world.status.volumes!.push({ name: "logs", node: "n2", message: "no room" });
+    world.ready = ["n1"];
+    const { nodes, volumes } = world.run().status;
+    expect(nodes).toEqual([{ name: "n1" }, { name: "n2", phase: "Finished" }]);
+    expect(volumes!.map(({ message }) => message)).toEqual([undefined, 'node "n2" is not available', "no room"]);
+  });
+
+  it("succeeds once the claims list its snapshots, and reports a failed second copy", () => {
+    const world = new World().request().report("Prepared", "n1", "n2");
+    for (const volume of world.status.volumes!) {
+      Object.assign(volume, { snapshot: "s", message: "no peer" });
+      world.lists[volume.name] = [{ id: "s", at: world.now }];
+    }
+    world.changes = { members: world.observed.members.map((one) => ({ ...one, claim: { ...one.claim, status: {} } })) };
+    expect(world.report("Finished", "n1", "n2").status.phase).toBe("Running");
+    world.changes = {};
+    const message = "volume rows, files: no peer";
+    expect(world.run().status).toMatchObject({ phase: "Succeeded", reason: "SecondCopyFailed", message });
+  });
+
   it("is refused while five others wait, and waits while a node runs four", () => {
     const world = new World();
     world.others = Array.from({ length: 4 }, () => ({
@@ -201,6 +239,22 @@ describe("the schedule", () => {
       return (world.now - before) / 1000;
     });
     expect(delays).toEqual([15, 30, 60, 120, 240, 480, 960, 1695, 3600]);
+  });
+
+  it("keeps the ten newest failures, and an older one that a release records", () => {
+    const world = new World();
+    for (let i = 0; i < 12; i++) world.request().complete({ rows: "no room", files: "no room" });
+    Object.assign(world.changes, { project: { status: { revisions: [{ backup: "b0" }] } } });
+    expect(expiredBackups(world.observed).map(({ metadata }) => metadata.name)).toEqual(["b1"]);
+  });
+
+  it.each([
+    ["2", 49 * HOUR, 0],
+    ["2", 49 * HOUR + 1, 1],
+    ["-1", 9000 * HOUR, 0],
+  ])("with keep-days %s, expires a backup of deleted claims by its age: %i", (days, now, count) => {
+    const changes = { members: [], settings: x.clusterSettings({ "backup.keep-days": days }) };
+    expect(expiredBackups(Object.assign(saved(), { now, changes }).observed)).toHaveLength(count);
   });
 
   it("deletes a backup once a volume no longer lists its instant", () => {

@@ -1,4 +1,5 @@
 import { PERSISTENTVOLUMECLAIMS, PODS, type PersistentVolumeClaim, type Pod } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { EphemeralVolumeController } from "./controller.ts";
@@ -31,4 +32,22 @@ it("creates the claim of an ephemeral volume once another claim of its name is g
   expect(cluster.requests).toEqual(["create persistentvolumeclaims"]);
   expect(claims.get("ns", "p-v")).toMatchObject(volumeClaimTemplate);
   expect(claims.get("ns", "p-v")?.metadata.ownerReferences).toMatchObject([{ kind: "Pod", uid, controller: true }]);
+});
+
+it.each([
+  ["a terminating pod", { deletionTimestamp: "2026-11-22T10:00:00Z" }, "Invalid", 0, false],
+  ["a claim that the cache lacks", {}, "AlreadyExists", 1, false],
+  ["a rejected claim", {}, "Invalid", 1, true],
+] as const)("reports and retries only a rejected creation: %s", async (_, metadata, code, writes, fails) => {
+  const cluster = new FakeCluster();
+  const controller = new EphemeralVolumeController(cluster.context);
+  const volumes = [{ name: "plain" }, { name: "v", ephemeral: { volumeClaimTemplate: { spec: {} } } }];
+  const pod: Pod = { metadata: { name: "p", namespace: "ns", ...metadata }, spec: { containers: [], volumes } };
+  cluster.put(PODS, pod);
+  cluster.deliver();
+  cluster.resultOf = () => new TriremeError(code, "no");
+  await controller.reconcile("ns/gone");
+  const [{ status }] = await Promise.allSettled([controller.reconcile("ns/p")]);
+  expect([status, cluster.requests.length]).toEqual([fails ? "rejected" : "fulfilled", writes]);
+  expect(cluster.events).toEqual(fails ? ["Pod p: FailedBinding: create PVC p-v: no"] : []);
 });

@@ -139,6 +139,13 @@ it("ends the standbys if a person rejects the folders of two, since the rest cou
   expect(x.generationOf(chooseHome(reported("a", 6), reported("b")))?.id).toBe("g");
 });
 
+it("keeps the standbys if the conflict names no folder and no silent node", () => {
+  const members = ["home", "a", "b"].map((node) => ({ node, token: node, hasCopy: true as const }));
+  const saved = x.withGeneration(SAVED, { id: "g", workload: "db", members, phase: "Running" });
+  const volume = resolveConflict(x.withRecord(saved, { check: { phase: "Conflict" } }), reported("home"))!;
+  expect([isServed(volume), x.epochOf(volume), x.generationOf(volume)?.id]).toEqual([true, 4, "g"]);
+});
+
 it("keeps a conflict after the removal of the node with the newer folder", () => {
   const conflict = decide([reported("home"), reported("other", 5)]);
   expect(decide([reported("home")], conflict)).toBe(conflict);

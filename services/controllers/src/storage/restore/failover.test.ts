@@ -79,6 +79,53 @@ it("continues the other volumes of a node if a claim is gone or rejects the requ
   expect(JSON.stringify(cluster.list("persistentvolumeclaims")[1])).toContain("isFailover");
 });
 
+describe("after the loss of n1 with one volume", () => {
+  function setUp(msUntilAbandoned = 0) {
+    const cluster = new FakeCluster();
+    const controller = new FailoverController(cluster.context, () => msUntilAbandoned);
+    const keys: string[] = [];
+    controller.watch((key) => keys.push(key));
+    const setReady = (status: string) => cluster.put(NODES as Resource, node("n1", status));
+    setReady("Unknown");
+    cluster.put(NODES as Resource, node("n2", "True"));
+    cluster.put(PERSISTENTVOLUMES as Resource, volume("a", fresh()));
+    for (const name of ["b", "c"]) cluster.put(PERSISTENTVOLUMES as Resource, volume(name, {}));
+    const claim = { metadata: { name: "a", namespace: "shop", uid: "a" }, spec: {} };
+    cluster.put(PERSISTENTVOLUMECLAIMS, claim);
+    cluster.deliver();
+    return { cluster, keys, setReady, step: () => controller.reconcile("n1") };
+  }
+
+  it("queues the node for its outage and for its volume with max_loss", () => {
+    expect(setUp().keys).toEqual(["n1", "n1"]);
+  });
+
+  it("requests nothing before the node is abandoned, or if only the cache still shows its outage", async () => {
+    const [early, stale] = [setUp(1), setUp()];
+    stale.setReady("True");
+    for (const { cluster, step } of [early, stale])
+      expect([await step(), cluster.requests]).toEqual([{ requeueAfterMs: 1000 }, []]);
+  });
+
+  it("retries with a backoff, which ends with the outage", async () => {
+    const { cluster, setReady, step } = setUp();
+    cluster.resultOf = () => new TriremeError("Invalid", "rejected");
+    const attempts: number[] = [];
+    for (const ms of [0, 4999, 1, 9999, 1]) {
+      cluster.clock.advance(ms);
+      await step();
+      attempts.push(cluster.requests.length);
+    }
+    expect(attempts).toEqual([1, 1, 2, 2, 3]);
+    for (const status of ["True", "Unknown"]) {
+      setReady(status);
+      cluster.deliver();
+      expect(await step()).toEqual(status === "True" ? undefined : { requeueAfterMs: 1000 });
+    }
+    expect(cluster.requests).toHaveLength(4);
+  });
+});
+
 describe("with room for one project on each of n2 and n3", () => {
   interface Project {
     readonly memory?: string;
