@@ -20,6 +20,7 @@ export { addTo, amountsOf, podRequests } from "./resources.ts";
 export { type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
 export {
   BIND_COMPLETED,
+  awaitsBinding,
   boundVolumesOf,
   canProvisionOn,
   claimNameOf,

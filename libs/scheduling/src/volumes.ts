@@ -95,6 +95,15 @@ export function foreignClaimProblem(pod: Pod, claim: PersistentVolumeClaim): str
   return `PVC ${namespace}/${name} was not created for pod ${namespace}/${pod.metadata.name} (pod is not owner)`;
 }
 
+/** Whether one of a pod's claims names its volume, but the caches do not show both sides of that binding yet. */
+export function awaitsBinding(pod: Pod, storage: ClusterView): boolean {
+  return claimNamesOf(pod).some((name) => {
+    const claim = storage.claim(pod.metadata.namespace ?? "", name);
+    if (!claim?.spec.volumeName || claim.status?.phase === "Lost") return false;
+    return !isBound(claim) || storage.volume(claim.spec.volumeName) === undefined;
+  });
+}
+
 /** Returns the scheduling constraints imposed by a pod's PVCs. */
 export function volumeNeeds(pod: Pod, storage: ClusterView): VolumeNeeds {
   const bound = new Map<string, PersistentVolume | undefined>();

@@ -8,6 +8,7 @@ import {
   type Placement,
   type ScheduleResult,
   type Unschedulable,
+  awaitsBinding,
   claimNamesOf,
   schedule,
 } from "@trireme/scheduling";
@@ -139,6 +140,12 @@ export class SchedulerCore {
   private decide(pod: Pod, now: number): Effect[] {
     const { cluster, queue } = this;
     const key = keyOf(pod);
+    // The new volume will tie the pod to its node, so no other pod may take its place there meanwhile.
+    if (cluster.placementOf(key)?.status === "assumed" && awaitsBinding(pod, cluster.view)) {
+      queue.reject(pod, new Set(["VolumeBinding"]));
+      queue.requeue(pod, now);
+      return [];
+    }
     // Drop any earlier assumption: a pod that waited for its volumes or for a binding result is still assumed.
     cluster.forget(key);
     const result = scheduleOrReject(cluster, pod, this.prng);

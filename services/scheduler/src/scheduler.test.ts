@@ -139,20 +139,21 @@ class Fixture {
     return object;
   }
 
-  /** Creates or updates a claim with StorageClass `late`. If `volume` is set, binds it to that volume on `node`. */
+  /** Creates or updates a claim with StorageClass `late`. It is bound to `volume`, which `node` creates. */
   claim(name: string, change: { annotations?: Record<string, string>; volume?: string; node?: string } = {}): void {
-    const { annotations = {}, volume, node = "" } = change;
+    const { annotations = {}, volume, node } = change;
     const object: PersistentVolumeClaim = {
       metadata: { name, namespace: "ns", annotations },
       spec: { storageClassName: "late", ...(volume === undefined ? {} : { volumeName: volume }) },
       status: { phase: volume === undefined ? "Pending" : "Bound" },
     };
-    if (volume !== undefined) {
-      const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [node] }] }];
-      const nodeAffinity = { required: { nodeSelectorTerms: terms } };
-      this.volumes.apply({ metadata: { name: volume }, spec: { nodeAffinity } });
-    }
+    if (volume !== undefined && node !== undefined) this.volume(volume, node);
     this.claims.apply(object);
+  }
+
+  volume(name: string, node: string): void {
+    const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [node] }] }];
+    this.volumes.apply({ metadata: { name }, spec: { nodeAffinity: { required: { nodeSelectorTerms: terms } } } });
   }
 
   selectedNode(name: string): string | undefined {
@@ -219,6 +220,22 @@ describe("the scheduler", () => {
     expect(fixture.conditions.at(-1)).toBe("b: 0/1 nodes are available: 1 Insufficient cpu.");
     fixture.claim("data", { volume: "pv", node: "n1" });
     await fixture.settle();
+    expect(fixture.bindings).toEqual(["ns/a -> n1"]);
+  });
+
+  it("keeps the pod's place while the cache has the bound claim, but not its volume", async () => {
+    const fixture = new Fixture();
+    fixture.scheduler.startLeading();
+    fixture.node("n1", "150m");
+    fixture.claim("data");
+    fixture.pod("a", { volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] });
+    await fixture.settle();
+    fixture.claim("data", { volume: "pv" });
+    await fixture.settle(100);
+    fixture.pod("b");
+    await fixture.settle(100);
+    fixture.volume("pv", "n1");
+    await fixture.settle(10_000);
     expect(fixture.bindings).toEqual(["ns/a -> n1"]);
   });
 
