@@ -65,6 +65,8 @@ export class FakeCluster {
   readonly clock = new ManualClock(Date.parse("2026-11-22T10:00:00Z"));
   readonly events: string[] = [];
   readonly requests: string[] = [];
+  /** The options of each deletion that was sent. */
+  readonly deleteOptions: (DeleteOptions | undefined)[] = [];
   /** Decides the result of each write. */
   resultOf: (request: string) => WriteResult = () => "ok";
   readonly context: ControllerContext;
@@ -207,6 +209,7 @@ export class FakeCluster {
         }),
       delete: (name: string, options?: DeleteOptions) =>
         write(`delete ${plural}`, () => {
+          this.deleteOptions.push(options);
           const { uid } = find(name).metadata;
           const expected = options?.preconditions?.uid;
           if (expected !== undefined && expected !== uid) throw new TriremeError("Conflict", `${name} has another uid`);

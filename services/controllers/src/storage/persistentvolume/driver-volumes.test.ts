@@ -70,7 +70,9 @@ class World {
   }
 
   get outcome(): string {
-    return Object.values(x.progressOf(this.claim, "r") ?? {}).join(" ");
+    return Object.values(x.progressOf(this.claim, "r") ?? {})
+      .join(" ")
+      .trim();
   }
 
   annotate(key: string, value: string): this {
@@ -302,6 +304,15 @@ describe("a move to another class", () => {
   });
 });
 
+it.each([
+  [{ source: "move", node: "n1" }, "Failed volume db follows its pods, and needs no move to a node NoMoveNeeded"],
+  [{ source: "class", ref: "disks" }, "Done already of the class disks"],
+] as const)("the request %j for a disk ends at once: %s", (request, outcome) => {
+  const world = new World();
+  world.disk.spec.storageClassName = "disks";
+  expect([world.request(request).run().outcome, world.pods.size]).toEqual([outcome, 1]);
+});
+
 describe("the access mode after a move", () => {
   function withMode(mode: string, isShareable: boolean, storageClassName = "cloud"): World {
     const world = new World();
@@ -334,6 +345,11 @@ describe("the access mode after a move", () => {
     world.run(40, "Preparing").annotate(x.VOLUME_ANNOTATIONS.shareable, "false").run();
     expect(stateOf(world)).toEqual(["disk", "ReadWriteOnce", "ReadWriteOnce"]);
     expect(world.outcome).toContain("writers of the volume changed");
+  });
+
+  it("keeps a claim that must be shared from the built-in class", () => {
+    const { outcome } = withMode("ReadWriteMany", false).request(MOVE).run();
+    expect(outcome).toBe("Failed volume db is shared between nodes, which the class local does not support");
   });
 
   it("stays shared while pods on several nodes use the volume", () => {
