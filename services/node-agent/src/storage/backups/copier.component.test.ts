@@ -131,3 +131,13 @@ it("stops at the reserve of the disk", async () => {
   await expect(copy(copier)).rejects.toThrow("no space left");
   expect(copier.isOutOfSpace).toBe(true);
 });
+
+it("copies a change of a large file that is not settled at the pause", async () => {
+  sh("mkdir v; head -c 3M /dev/zero >v/f");
+  const copier = start();
+  await copy(copier);
+  const since = await mark();
+  sh("echo x | dd of=v/f conv=notrunc status=none");
+  await copier.request({ type: "copy", since, frozen: { at: await mark(), mapped: [] } }, signal);
+  expect(differences()).toBe("");
+});

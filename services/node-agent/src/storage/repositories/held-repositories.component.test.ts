@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, utimesSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { tmpdir } from "node:os";
@@ -8,13 +8,13 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { ManualClock } from "@trireme/base";
 import { REPOSITORIES_PATH } from "@trireme/contracts";
-import { WRITER_HEADER } from "@trireme/machine";
+import { UNTIL_HEADER, WRITER_HEADER } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, vi } from "vitest";
 import { startHolder } from "../../../testing/holder.ts";
 
 const root = mkdtempSync(join(tmpdir(), "trireme-held-"));
 const clock = new ManualClock();
-const { state, target, stop } = await startHolder("holder", root, clock);
+const { holder, state, target, stop } = await startHolder("holder", root, clock);
 afterAll(() => stop().finally(() => rmSync(root, { recursive: true })));
 
 const OWNER = { claim: "shop/db", project: "uid", since: 0, granted: undefined };
@@ -103,4 +103,46 @@ it("a silent server loses its lock, and can delete nothing afterwards", async ()
   expect(existsSync(join(root, "shop/db/uid/locks", ID))).toBe(false);
   state.caller = "server";
   expect(await send("DELETE", `data/${ID}`, "", "prune")).toBe(409);
+});
+
+it("lists the repositories of a claim for its node, and all of them with their last use for a server", async () => {
+  expect(await send("POST", "used")).toBe(403);
+  state.caller = "server";
+  expect(await send("POST", "used")).toBe(200);
+  const all = [{ path: "shop/db/uid", usedAt: clock.now() }];
+  expect([await holder.repositories(""), await holder.repositories("shop/other")]).toEqual([all, []]);
+  for (const field of ["claim", "granted", "sibling"]) {
+    state.caller = [{ ...OWNER, claim: "shop/other", [field]: "shop/db" }];
+    expect(await holder.repositories("shop/db")).toEqual(all);
+    await expect(holder.repositories("")).rejects.toMatchObject({ code: "Forbidden" });
+  }
+  state.caller = "server";
+  expect([await send("DELETE", ""), await holder.repositories("")]).toEqual([200, []]);
+});
+
+it("reports when snapshots arrived, and hides the indexes that arrived after a time", async () => {
+  for (const type of ["snapshots", "index"]) utimesSync(join(root, "shop/db/uid", type, ID), 5, 5);
+  expect(await send("GET", "arrivals")).toBe(JSON.stringify({ [ID]: 5000 }));
+  const indexes = async (until: number): Promise<unknown> => {
+    const sent = begin("GET", "index/", 0, "").setHeader(UNTIL_HEADER, until).end();
+    return JSON.parse(await text(((await once(sent, "response")) as [IncomingMessage])[0]));
+  };
+  expect([await indexes(4999), await indexes(5000)]).toEqual([[], [ID]]);
+});
+
+it("lets a node withdraw the snapshot that it has just written", async () => {
+  const file = `snapshots/${hash("sha256", "new")}`;
+  expect([await send("POST", ""), await send("POST", file, "new")]).toEqual([200, 200]);
+  expect([await send("DELETE", file), await send("GET", file)]).toEqual([200, 404]);
+});
+
+it("gives the reserve of the disk only to a prune, whose index counts for all snapshots", async () => {
+  const post = (type: string, body: string) => send("POST", `${type}/${hash("sha256", body)}`, body);
+  state.room = 256 * 2 ** 20 + 1;
+  expect([await post("data", "a"), await post("data", "b"), await post("data", "cc")]).toEqual([200, 200, 503]);
+  await send("DELETE", "writer");
+  Object.assign(state, { caller: "server", room: 1 });
+  await send("POST", "writer");
+  expect([await post("data", "d"), await post("data", "ee"), await post("index", "ff")]).toEqual([200, 503, 200]);
+  expect(statSync(join(root, "shop/db/uid/index", hash("sha256", "ff"))).mtimeMs).toBe(0);
 });

@@ -154,3 +154,16 @@ it("gives a pod the files of its own release and manual edits, but not those of 
   await world.settle();
   expect(world.writes).toEqual(["a good", "a restored", "a edited"]);
 });
+
+it("closes its watches and retries no write after a stop", async () => {
+  const world = new World();
+  world.failing = true;
+  world.live.follow(pod("a"));
+  await world.settle();
+  world.failing = false;
+  world.live.stop();
+  world.set("new");
+  world.clock.advance(3600_000);
+  await world.settle();
+  expect([world.open.size, world.writes]).toEqual([0, []]);
+});
