@@ -88,3 +88,36 @@ it("reports the folder of a volume that has vanished, and not one that its delet
   expect((await stampedVolumes(root)).toSorted()).toEqual(["new", "vanished"]);
   expect(existsSync(`${root}/retained`)).toBe(true);
 });
+
+it("marks a folder of the machine as having data only on the node that saves it", async () => {
+  const root = mkdtempSync(`${tmpdir()}/trireme-replacer-`);
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const volumes = Object.entries({ foreign: "n2", own: "n1" }).map(([name, home]) => ({
+    metadata: { name, labels: { [HOSTNAME_LABEL]: home } },
+    spec: { hostPath: { path: root } },
+  }));
+  await writeStamp(root, "foreign", { epoch: 0 });
+  const marked: string[] = [];
+  const swept = Promise.withResolvers<void>();
+  const clock = new ManualClock();
+  const replacer = new Replacer({
+    node: "n1",
+    localPathRoot: root,
+    informer: {
+      hasSynced: true,
+      list: () => volumes,
+      get: (_: string, name: string) => volumes.find(({ metadata }) => metadata.name === name),
+      onChange: (listener: (change: object) => void) => volumes.forEach((object) => listener({ object })),
+    },
+    hasBackups: () => true,
+    ownNode: () => swept.resolve(),
+    client: { resource: () => ({ patch: (name: string) => marked.push(name) }) },
+    clock,
+    log: silentLogger,
+  } as unknown as ReplacerOptions);
+  replacer.start();
+  onTestFinished(() => replacer.stop());
+  clock.advance(5000);
+  await swept.promise;
+  expect([...new Set(marked)]).toEqual(["own"]);
+});
