@@ -282,6 +282,13 @@ describe("Recreate", () => {
     expect(decide(next, [empty], [pod("Running")]).actions).toEqual([]);
     expect(createdBy(decide(next, [empty], [pod("Failed")])).spec.replicas).toBe(3);
   });
+
+  it("returns from an unfinished rolling update that had more replicas", () => {
+    const failed = stored(createdBy(decide(deployment({}, "web:2"), [old])), { available: 0 });
+    const back = deployment({ replicas: 1, strategy: { type: "Recreate" } });
+    expect(sizes(decide(back, [old, failed]))).toEqual({ [failed.metadata.name]: 0 });
+    expect(sizes(decide(back, [old, stored(failed, { replicas: 0 })]))).toEqual({ [old.metadata.name]: 1 });
+  });
 });
 
 describe("ownership", () => {

@@ -178,11 +178,16 @@ function isSaturated(deployment: Deployment, newSet: ReplicaSet): boolean {
   );
 }
 
-/** Whether `spec.replicas` has changed since the active sets were scaled. */
+/**
+ * Whether `spec.replicas` has changed since the active sets were scaled. Only a rolling update can scale several sets,
+ * so Recreate first stops the old ones.
+ */
 function isScaling(deployment: Deployment, sets: readonly ReplicaSet[]): boolean {
-  return sets.some((set) => {
+  const active = sets.filter((set) => replicasOf(set) > 0);
+  if (active.length > 1 && !isRollingUpdate(deployment)) return false;
+  return active.some((set) => {
     const desired = desiredReplicasOf(set);
-    return replicasOf(set) > 0 && desired !== undefined && desired !== replicasOf(deployment);
+    return desired !== undefined && desired !== replicasOf(deployment);
   });
 }
 
