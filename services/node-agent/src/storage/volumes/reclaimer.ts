@@ -1,4 +1,5 @@
 import { lstat } from "node:fs/promises";
+import { dirname } from "node:path";
 import { PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import {
   AssertionError,
@@ -14,6 +15,7 @@ import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, homeOf, isKeptForUndo, mayBeBoundAgain } from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
+import { syncDirectory } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf, readVolume } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
@@ -172,5 +174,7 @@ export class Reclaimer {
     }
     assertRemovable(volume);
     await removeTree(path);
+    // Otherwise a power cut could bring the folder back once its volume is gone.
+    await syncDirectory(dirname(path));
   }
 }
