@@ -57,7 +57,10 @@ it("replaces neither a new object nor that of another manager, and does not take
 
 it("plans an autoscaled service with its present replicas, and passes on the warnings", async () => {
   const template = { metadata: { annotations: { [WARM_UP_SECONDS]: "6" } } };
-  const { api } = fakeApi({}, ({ body, onWarnings }) => (onWarnings!('299 - "careful"'), body));
+  const { api } = fakeApi({}, ({ body, onWarnings }) => {
+    onWarnings!('299 - "careful"');
+    return body;
+  });
   const live = objectOf("Deployment", "web", { template, replicas: 5 });
   const applied = asApplied(objectOf("Deployment", "web", { template }));
   expect(await planObject(api, applied, live)).toMatchObject({ result: "unchanged", warnings: ["careful"] });
@@ -101,7 +104,13 @@ it("sends a manifest in one request, unless it is empty, too large or refused as
 
 it("checks the rights of the caller before it sends a large manifest", async () => {
   const sizes: number[] = [];
-  const api: Api = { ...fakeApi().api, applyManifest: async ({ items }) => (sizes.push(items.length), { items: [] }) };
+  const api: Api = {
+    ...fakeApi().api,
+    async applyManifest({ items }) {
+      sizes.push(items.length);
+      return { items: [] };
+    },
+  };
   await applyManifest(api, [asApplied(objectOf("Service", "a", { text: "x".repeat(20_000) }))], false);
   expect(sizes).toEqual([0, 1]);
 });

@@ -122,7 +122,7 @@ it("names up to ten mounts that a rollback leaves as they are", () => {
     return unrestored({ name: "shop", objects: [objectOf("Secret", "a"), ...claims], inactive: [] });
   };
   expect(textFor()).toBe("volumes keep their content");
-  expect(textFor(..."abcdefghij")).toMatch(/mounts of the machine: a, .*, j$/);
-  expect(textFor(..."abcdefghijk")).toMatch(/, j, and more$/);
+  expect(textFor(..."abcdefghij".split(""))).toMatch(/mounts of the machine: a, .*, j$/);
+  expect(textFor(..."abcdefghijk".split(""))).toMatch(/, j, and more$/);
   expect(textFor(`/${"a".repeat(200)}`)).toMatch(/: a{200}$/);
 });

@@ -31,7 +31,10 @@ async function prepare({ copy, isAdministrator, pulled, spec = {}, stored }: Sit
     { store: storeOf(api, "shop"), deployed, copy, classes: [] },
     {
       draft,
-      convert: (given) => ((known = given), draft),
+      convert(given) {
+        known = given;
+        return draft;
+      },
       resolveImages: async ({ images }) => new Map(images.map((one) => [one, pinOf(one.image, pulled)])),
       spec,
       newKey: "new",

@@ -67,7 +67,8 @@ function isValueChanged({ name, next, old, step, words: [key, from, to] }: Claim
   const earlier = key === "hosts" || key === "ports" ? routedVersions(step) : [step.from];
   if (old === undefined || next === undefined) return false;
   // An old published port that has stayed also leads to the container port of the failed version.
-  const forms = earlier.flatMap(({ [name]: service }) => [service, service && { ...service, port: old.port }]);
+  const routed = earlier.map((version) => version[name]);
+  const forms = [...routed, ...routed.map((service) => service && { ...old, published: service.published })];
   return to === shown(next) && forms.some((service) => from === shown(service));
 }
 

@@ -101,7 +101,8 @@ describe("after the loss of n1 with one volume", () => {
   });
 
   it("requests nothing before the node is abandoned, or if only the cache still shows its outage", async () => {
-    const [early, stale] = [setUp(1), setUp()];
+    const early = setUp(1);
+    const stale = setUp();
     stale.setReady("True");
     for (const { cluster, step } of [early, stale])
       expect([await step(), cluster.requests]).toEqual([{ requeueAfterMs: 1000 }, []]);

@@ -25,7 +25,10 @@ function membersOf(live: KubeObject[], error?: ErrorCode, response = { status: 2
       return withMetadata(written, { resourceVersion: "8" });
     },
   });
-  const raw = async (_: string, path: string) => (sent.push(path), { ...response, body: Buffer.from(response.body) });
+  const raw = async (_: string, path: string) => {
+    sent.push(path);
+    return { ...response, body: Buffer.from(response.body) };
+  };
   return { members: new Members({ resource, raw } as unknown as ApiClient, "shop", life.signal), sent, life };
 }
 

@@ -63,7 +63,10 @@ function start(job: () => Promise<void>) {
     fences: { fail: async (_: unknown, problem: string) => log.push(problem) },
     clock: systemClock,
     uptime: Date.now,
-    runFor: () => (log.push(Date.now()), job()),
+    runFor() {
+      log.push(Date.now());
+      return job();
+    },
     log: silentLogger,
   } as unknown as FreshCopiesOptions);
   copies.start();

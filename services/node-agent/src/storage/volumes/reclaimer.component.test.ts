@@ -99,11 +99,16 @@ function startReclaimer(policy: string) {
   const path = join(root, "pv");
   mkdirSync(path);
   const object = deleted(path, policy);
-  const [clock, events, inUse] = [new ManualClock(), new EventEmitter(), new Set([path])];
+  const clock = new ManualClock();
+  const events = new EventEmitter();
+  const inUse = new Set([path]);
   const after = vi.spyOn(clock, "after");
   const patch = vi.fn<(name: string, patch: object) => Promise<void>>(async () => {});
   const get = vi.fn<() => object>(() => object);
-  const on = (name: string) => (listener: () => void) => (events.on(name, listener), () => events.off(name, listener));
+  const on = (name: string) => (listener: () => void) => {
+    events.on(name, listener);
+    return () => events.off(name, listener);
+  };
   const reclaimer = new Reclaimer({
     client: { resource: () => ({ patch }) },
     informer: { list: () => [], get, onChange: on("change") },
