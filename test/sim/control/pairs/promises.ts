@@ -88,7 +88,9 @@ const isServed = ({ name, step }: Claim): boolean =>
  */
 function stopsFirst({ name, next, step }: Claim): boolean {
   if (next !== undefined && mostPods(next) > 1) return true;
-  const firstStart = Math.min(...startedRuns(step, name).map(({ startedAt }) => startedAt));
+  // The container of a failed version that has stayed may restart meanwhile.
+  const own = startedRuns(step, name).filter(({ flaw }) => flaw === undefined || flaw === next?.flaw);
+  const firstStart = Math.min(...own.map(({ startedAt }) => startedAt));
   return earlierRuns(step, name).every(({ endedAt }) => endedAt <= firstStart);
 }
 
@@ -160,7 +162,7 @@ const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   [/^changes from its next run on$/, ({ next }) => next?.role === "job"],
   [/^next run (\S+) (\S+) UTC(?:; a run of the old version that has not ended by then is stopped)?$/, isNextRun],
   [/^new, image ([^,]+)(?:, ports (\S+))?$/, isNew],
-  [/^to be removed$/, ({ next, old }) => old !== undefined && next === undefined],
+  [/^to be removed$/, ({ name, next, step }) => !next && routedVersions(step).some((version) => name in version)],
   [/^stops before (\S+) starts, with downtime$/, stopsBeforeSuccessor],
   [/^new$/, isNewObject],
   [/^removed, with its data$/, ({ name, step }) => !hasVolume(step.to, name) && step.command.includes("--volumes")],
