@@ -170,6 +170,21 @@ describe("Fencer", () => {
     await fencer.permit(pod({}, "false"));
   });
 
+  it("keeps a pod fenced until its node is ready again, although the cut has preceded its announcement", async () => {
+    const { fencer, pass, world } = setUp();
+    world.failing = "writes";
+    fencer.start();
+    await pass(1);
+    world.failing = "reads";
+    await pass(20);
+    Object.assign(world, { failing: "", ready: "Unknown", version: 2 });
+    await pass(2);
+    await expect(fencer.permit(pod())).rejects.toThrow("fenced");
+    world.ready = "True";
+    await pass(1);
+    await expect(fencer.permit(pod())).resolves.toBeUndefined();
+  });
+
   it("guards a pod while its announcement may still commit", async () => {
     const { fencer, pass, world } = setUp();
     world.failing = "writes";

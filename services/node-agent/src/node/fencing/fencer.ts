@@ -133,8 +133,9 @@ export class Fencer {
     if (this.guarded?.length === 0 && this.wanted([]).length === 0) return;
     const node = await this.read();
     const announced = fencedPodsOf(node);
-    // The node controller's timer is running. The agent's next status update ends the outage.
-    if (outageOf(node) !== undefined && announced.length > 0) return;
+    // The node controller's timer is running, and the failover of a volume also replaces a pod that is not announced.
+    // The agent's next status update ends the outage.
+    if (outageOf(node) !== undefined && (announced.length > 0 || this.guarded?.length)) return;
     const { resourceVersion } = node.metadata;
     const wanted = outageOf(node) === undefined ? this.wanted(announced) : [];
     const inDoubt = resourceVersion === this.announcedAt ? (this.guarded ?? []) : [];
