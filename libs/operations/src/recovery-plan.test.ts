@@ -112,6 +112,16 @@ it("counts a workload that is between two pods, once, unless it is stopped", () 
   expect(beside("500m", 1, true)).toBe("large");
 });
 
+it("leaves a stopped pod its room at home, until the move of its volume has switched", () => {
+  const lost = volume("a");
+  const moving = volume("b", "large");
+  const operation = { id: "m", source: "move", phase: "Confirming", from: "large", node: "small", volumes: ["b"] };
+  Object.assign(moving.status!.data!, { operation });
+  const { metadata, spec } = pod("1", "b") as Pod;
+  const facts = factsOf([lost, moving], [pod("1500m", "a"), { metadata, spec: { ...spec, nodeName: "" } }]);
+  expect(() => placeVolumes([lost], facts)).toThrow("no ready node");
+});
+
 it.each(["large", "lost"])(
   "reserves no room for a tenant's pod that was never admitted, with a volume on %s",
   (home) => {

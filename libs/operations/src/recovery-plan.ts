@@ -120,8 +120,8 @@ export function groupVolumes(volumes: readonly PersistentVolume[], facts: Recove
   return groupByPods(volumes, [...facts.pods, ...facts.templates]);
 }
 
-/** Returns by claim the node that each volume is tied to, or is on its way to. */
-function destinations(volumes: readonly PersistentVolume[], { claims }: RecoveryFacts): Map<string, string> {
+/** Returns by claim the node that each volume is on its way to, and its home, where it stays if the move fails. */
+function destinations(volumes: readonly PersistentVolume[], { claims }: RecoveryFacts): Map<string, string[]> {
   const requested = new Map<string, string | undefined>();
   for (const claim of claims) {
     const request = replaceRequestOf(claim);
@@ -131,7 +131,8 @@ function destinations(volumes: readonly PersistentVolume[], { claims }: Recovery
   }
   const destination = (volume: PersistentVolume): string =>
     activeReplacementOf(volume)?.node ?? requested.get(claimKeyOf(volume)) ?? homeOf(volume);
-  return new Map(volumes.filter(({ spec }) => spec.nodeAffinity).map((one) => [claimKeyOf(one), destination(one)]));
+  const tied = volumes.filter(({ spec }) => spec.nodeAffinity);
+  return new Map(tied.map((one) => [claimKeyOf(one), [destination(one), homeOf(one)]]));
 }
 
 const onNode = (pods: readonly Pod[], nodeName: string): Pod[] =>
@@ -168,13 +169,15 @@ export class VolumePlacer {
     this.assumed = facts.pods.filter(stays);
 
     const others = facts.volumes.filter((volume) => !lost.includes(volume));
-    const nodeByClaim = destinations(others, facts);
+    const nodesByClaim = destinations(others, facts);
     // The members of a database do not follow the node of their volume.
     for (const pod of this.facts.pods.filter((one) => !stays(one) && needsRoom(one) && !membershipOf(one))) {
-      const [node] = keysOf(pod).flatMap((key) => ready.get(nodeByClaim.get(key) ?? "") ?? []);
-      // A pod that can never start must not block its node. Its volumes block it only until they have arrived.
-      const pods = [{ ...pod, spec: { ...pod.spec, volumes: [] } }];
-      if (node !== undefined && this.fits(pods, node)) this.assumed.push(...onNode(pods, node.metadata.name));
+      for (const name of new Set(keysOf(pod).flatMap((key) => nodesByClaim.get(key) ?? []))) {
+        // A pod that can never start must not block its node. Its volumes block it only until they have arrived.
+        const metadata = { ...pod.metadata, name: `${pod.metadata.name}.${name}` };
+        const pods = [{ metadata, spec: { ...pod.spec, volumes: [] } }];
+        if (ready.has(name) && this.fits(pods, ready.get(name)!)) this.assumed.push(...onNode(pods, name));
+      }
     }
   }
 
