@@ -188,8 +188,8 @@ describe("with room for one project on each of n2 and n3", () => {
 
   it.each([
     ["Preparing", "n2"],
-    ["Stopping", "n3"],
-  ])("during the phase %s of a move from n3 to n2, continues on %s", async (phase, target) => {
+    ["Stopping", undefined],
+  ])("during the phase %s of a move from n3 to n2, which may still fail, continues on %s", async (phase, target) => {
     const onVolume = { data: { operation: { ...toN2, source: "move", phase } } };
     expect((await targets({ home: "n3", nodeName: "n3", onVolume }, {}))[1]).toBe(target);
   });
