@@ -80,3 +80,14 @@ it("keeps at most four copiers running, however many volumes wait for a tenant's
   await instant.prepare(new AbortController().signal);
   expect(children() - before).toBeLessThanOrEqual(4);
 }, 60_000);
+
+it("gives two instants of a volume separate staging folders", async () => {
+  const root = temporary();
+  const staging = new Staging(root, async () => ({ bytes: 0, inodes: 0 }));
+  for (const more of [{}, { stagingSuffix: ".fresh" }]) {
+    const instant = new Instant({ staging, ...more } as InstantOptions);
+    await instant.add({ metadata: { name: "v" }, spec: {} }, { path: root, descriptor: 0 });
+    await instant.close();
+  }
+  expect(["v", "v.fresh"].filter((name) => existsSync(join(root, name)))).toEqual(["v", "v.fresh"]);
+});

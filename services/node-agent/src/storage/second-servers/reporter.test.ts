@@ -1,4 +1,5 @@
 import { SECOND_SERVERS } from "@trireme/api";
+import { ManualClock } from "@trireme/base";
 import { expect, it } from "vitest";
 import { SecondServerReporter } from "./reporter.ts";
 
@@ -29,4 +30,19 @@ it("ends the report of a second server once it knows the pods, and otherwise wri
   const reported = { [SECOND_SERVERS]: "uid/data/7//" };
   expect(await patchesOf(reported, true)).toEqual([{ metadata: { annotations: { [SECOND_SERVERS]: null } } }]);
   expect([await patchesOf(reported, false), await patchesOf({}, true)]).toEqual([[], []]);
+});
+
+it("starts no further report after a stop", async () => {
+  const clock = new ManualClock();
+  let reports = 0;
+  const reporter = new SecondServerReporter({ nodes: { get: () => void reports++ }, clock } as unknown as Options);
+  const passPeriod = async (): Promise<number> => {
+    clock.advance(10_000);
+    await new Promise(setImmediate);
+    return reports;
+  };
+  reporter.start();
+  expect([await passPeriod(), await passPeriod()]).toEqual([1, 2]);
+  reporter.stop();
+  expect(await passPeriod()).toBe(2);
 });
