@@ -20,7 +20,7 @@ export const BUGS: readonly Bug<string>[] = [
   bug("open every gate after a failed release", "endpoints.ts", "one.pod === pod && isWorse(one)", "false"),
   bug("roll back a site that serves after a task", "failure.ts", "serving.length === 0", "true"),
   bug("run the tasks of a rollback", "apply.ts", "isRollback: isReturn(release)", "isRollback: false"),
-  bug("stop a service before its task has completed", "apply.ts", "planned.attempts.some(stops)", "false"),
+  bug("stop a service before its task has completed", "apply.ts", "changing.some(stops)", "false"),
   bug(
     "continue a release under a new spec",
     "release.ts",
