@@ -6,7 +6,9 @@ import type { Process } from "./machine.ts";
 
 export function currentProcess(): Process {
   const process = running.getStore();
-  assert(process?.isAlive === true, "only a running process has access to a machine");
+  assert(process !== undefined, "only a process has access to a machine");
+  // A fault can strike between two microtasks of a process. Its next access then fails, and so has no effect.
+  if (!process.isAlive) throw new Error("the process has ended");
   return process as Process;
 }
 
