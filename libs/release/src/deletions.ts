@@ -105,6 +105,14 @@ export function startsFirst(workload: KubeObject): boolean {
   return workload.kind === "Deployment" && type !== "Recreate" && rollingUpdate?.maxSurge !== 0;
 }
 
+/** Whether old pods of a Deployment serve until new ones are ready. An autoscaled one has no `replicas` in its file. */
+export function keepsOldPods(workload: KubeObject): boolean {
+  if (startsFirst(workload)) return true;
+  const { replicas = Infinity, strategy } = (workload as Deployment).spec;
+  const step = strategy?.rollingUpdate?.maxUnavailable;
+  return workload.kind === "Deployment" && typeof step === "number" && step < replicas;
+}
+
 /** Returns the claims and the folders of the node that a pod's containers can write. */
 export function writtenBy({ containers, volumes = [] }: PodSpec): string[] {
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts.filter(({ readOnly }) => !readOnly));

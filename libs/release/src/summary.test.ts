@@ -70,6 +70,10 @@ it.each([
     `${SERVER}, working_dir: /a, stop_grace_period: 1m, hostname: b`,
     `working_dir changed | stop_grace_period changed | hostname changed | ${SMOOTH}`,
   ],
+  ...[0, 1, 2].map((parallelism) => {
+    const old = `${SERVER}, scale: 2, deploy: {update_config: {order: stop-first, parallelism: ${parallelism}}}`;
+    return [old, `${old}, command: a`, `command changed | ${parallelism === 1 ? SMOOTH : "restarts, with downtime"}`];
+  }),
   [SERVER, "expose: [80]", `stays ended after an error, since it has no \`restart\` | ${SMOOTH}`],
   [SERVER, `${GLOBAL}, expose: [80]`, "mode replicated -> global | restarts, with downtime"],
   [GLOBAL, `${GLOBAL}, command: a`, "command changed | restarts, one node after the other"],

@@ -35,7 +35,7 @@ import {
   standbyCountOf,
   withoutMembers,
 } from "@trireme/contracts";
-import { conflicts, startsFirst, usesNode, writtenBy } from "./deletions.ts";
+import { conflicts, keepsOldPods, startsFirst, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
 import { resumePatch, watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
@@ -284,7 +284,7 @@ function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): 
   if (startsFirst(workload)) return WITHOUT_DOWNTIME;
   const isRolling = !results.includes("created") && strategy?.type !== "Recreate";
   if (isRolling && workload.kind === "DaemonSet") return "restarts, one node after the other";
-  if (isRolling && replicas > 1) return WITHOUT_DOWNTIME;
+  if (isRolling && (workload.kind === "Deployment" ? keepsOldPods(workload) : replicas > 1)) return WITHOUT_DOWNTIME;
   const mustStop =
     writtenBy(pod).length === 0 || usesNode(pod) || pod.containers.some(({ image }) => isDatabaseImage(image));
   const advice =

@@ -60,10 +60,13 @@ it.each([
   );
 });
 
+const IN_TURN = { type: "RollingUpdate", rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } } as const;
+
 it.each([
   ["without a healthcheck", web, {}, ["web"]],
   ["with one", workload("web", { containers: [{ readinessProbe: { exec: {} } }] }), {}, ["web"]],
   ["that stops first", workload("web", {}, { strategy: { type: "Recreate" } }), {}, []],
+  ["whose replicas stop first, in turn", workload("web", {}, { replicas: 2, strategy: IN_TURN }), {}, ["web"]],
   ["in a rollback", web, AUTOMATIC_ROLLBACK, ["web"]],
 ])("the gate of a published service %s", (_, object, change, gated) => {
   const state = releasing([object, SERVICE], { baseline: { ...BASELINE, endpoints: [ANSWERED] }, ...change });

@@ -33,6 +33,7 @@ import {
   runsAgain,
   selectedObjects,
   serviceNames,
+  keepsOldPods,
   startsFirst,
   undeclaredConflict,
 } from "@trireme/release";
@@ -307,7 +308,7 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
   ];
   const sites = checkedSites(version.objects, release.baseline.endpoints);
   const isGated = (workload: KubeObject): boolean =>
-    changed.includes(workload.metadata.name) && startsFirst(workload) && servesAny(workload, sites);
+    changed.includes(workload.metadata.name) && keepsOldPods(workload) && servesAny(workload, sites);
   const restarted = version.objects.filter(
     (one) => !objects.includes(one) && restartsOf(planned).has(one.metadata.name),
   );
