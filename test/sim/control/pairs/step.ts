@@ -54,11 +54,15 @@ export const announcesDowntime = (step: Step, service: string): boolean =>
 export const shownAddress = (address: string): string =>
   address.startsWith(":") ? `port ${address.slice(1)}` : `${address}/`;
 
-/** Whether a plan lets an address fail requests. An address moves only in a release that succeeds. */
+/**
+ * Whether a plan lets an address fail requests. An address moves only in a release that succeeds, but its old service
+ * drops a port before the verdict.
+ */
 export function mayFail(step: Step, address: string): boolean {
   const owners = [step.from, step.to].flatMap((version) => addressesOf(version).get(address) ?? []);
-  const moves = step.plan.some(({ text }) => text.startsWith(`${shownAddress(address)} moves with downtime`));
-  return owners.some((owner) => announcesDowntime(step, owner)) || (moves && step.outcome === "released");
+  const move = step.plan.find(({ text }) => text.startsWith(`${shownAddress(address)} moves with downtime`));
+  const moves = move !== undefined && (step.outcome === "released" || move.text.includes("no longer has port"));
+  return owners.some((owner) => announcesDowntime(step, owner)) || moves;
 }
 
 export const startedRuns = ({ ledger, startedAt }: Evidence, service: string): Run[] =>
