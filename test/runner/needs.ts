@@ -76,6 +76,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/traffic/ingress/haproxy.component.test.ts": ["haproxy", "root"],
   "services/node-agent/src/traffic/ingress/inner-proxy.component.test.ts": ["haproxy", "root"],
   "services/node-agent/src/traffic/ingress/traffic-reader.component.test.ts": ["haproxy", "root"],
+  "services/node-agent/src/traffic/ingress/waiting.component.test.ts": ["haproxy", "root"],
   "libs/telemetry/src/profiling.component.test.ts": ["root"],
   "services/supervisor/src/view.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/packet-filter.component.test.ts": ["containers", "ip", "iptables", "nft"],

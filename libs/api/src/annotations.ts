@@ -209,6 +209,10 @@ export const ALIAS_OF = annotation("trireme.dev/alias-of", "Service", "client", 
 export const REQUESTS_PER_POD = annotation("trireme.dev/requests-per-pod", "Service", "user", "integer");
 /** The number of pods for which the nodes' proxies keep room, so that growth to it needs no reload. */
 export const EXPECTED_PODS = annotation("trireme.dev/expected-pods", "Service", "user", "integer");
+/** New connections to the Service wait for its next pod, since the cluster replaces its last one. */
+export const WAITING_SINCE = annotation("trireme.dev/waiting-since", "EndpointSlice", "controller", "time");
+/** How long new connections to the Service last waited for a pod. `31` means that the wait reached its limit. */
+export const LAST_WAIT_SECONDS = annotation("trireme.dev/last-wait-seconds", "EndpointSlice", "controller", "integer");
 /** The networks that the pods share with other projects, which then resolve the Service by its short name. */
 export const NETWORKS = annotation("trireme.dev/networks", "Service", "client", "list", { clone: "drops" });
 /** Ends in a network's name. Marks the pods that have joined it, and the namespaces that an administrator admits. */

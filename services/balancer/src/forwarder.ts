@@ -16,6 +16,8 @@ export interface ForwarderOptions {
   readonly targets: () => readonly Target[] | Promise<readonly Target[]>;
   /** Connect timeout, after which the next target is tried. */
   readonly connectTimeoutMs: number;
+  /** If the last target times out within this time after a client has connected, all targets are tried again. */
+  readonly retryMs?: number;
   /** Called when a target refuses a connection or the connect times out. */
   readonly onConnectFailure?: (target: Target) => void;
 }
@@ -51,7 +53,7 @@ export class Forwarder {
       this.clients += 1;
       client.on("close", () => (this.clients -= 1));
       client.on("error", () => client.destroy());
-      void Promise.resolve(options.targets()).then((targets) => this.tryNext(client, [...targets]));
+      void this.tryAll(client, performance.now() + (options.retryMs ?? 0));
     });
     this.server.maxConnections = MAX_CONNECTIONS;
   }
@@ -88,7 +90,11 @@ export class Forwarder {
     for (const [client, pair] of this.pairs) drop(client, pair.upstream);
   }
 
-  private tryNext(client: Socket, rest: Target[]): void {
+  private async tryAll(client: Socket, retryUntil: number): Promise<void> {
+    this.tryNext(client, [...(await this.options.targets())], retryUntil);
+  }
+
+  private tryNext(client: Socket, rest: Target[], retryUntil: number): void {
     const target = rest.shift();
     if (target === undefined || client.destroyed) {
       client.resetAndDestroy();
@@ -97,14 +103,19 @@ export class Forwarder {
     const upstream = connect({ host: target.host, port: target.port, allowHalfOpen: true, noDelay: true });
     const timeoutMs = rest.length > 0 ? this.options.connectTimeoutMs : LAST_CONNECT_TIMEOUT_MS;
     // If this process was stalled, the connection may be established already. It is reported before an immediate runs.
-    const expire = (): unknown => upstream.connecting && upstream.destroy(new Error("connect timeout"));
+    const timedOut = new Error("connect timeout");
+    const expire = (): unknown => upstream.connecting && upstream.destroy(timedOut);
     const timeout = setTimeout(() => setImmediate(expire), timeoutMs);
-    const failed = (): void => {
+    const failed = (error: Error): void => {
       clearTimeout(timeout);
       this.options.onConnectFailure?.(target);
-      this.tryNext(client, rest);
+      const retries = rest.length === 0 && error === timedOut && performance.now() < retryUntil;
+      if (retries) void this.tryAll(client, retryUntil);
+      else this.tryNext(client, rest, retryUntil);
     };
-    client.on("error", () => upstream.destroy());
+    const abort = (): unknown => upstream.destroy();
+    client.on("error", abort);
+    upstream.once("close", () => client.off("error", abort));
     upstream.once("error", failed);
     upstream.once("connect", () => {
       clearTimeout(timeout);

@@ -1,4 +1,5 @@
 import type { Node, Service } from "@trireme/api";
+import { MAX_WAIT_SECONDS } from "@trireme/contracts";
 import { UdpRelay } from "@trireme/machine";
 import { replaceFileSync } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
@@ -87,6 +88,8 @@ export class NodePorts {
     const forwarder = new Forwarder({
       targets: () => this.targets(port),
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      // The nodes ignore connections while these wait for the next pod.
+      retryMs: MAX_WAIT_SECONDS * 1000,
       onConnectFailure: (target) => void this.failedAt.set(target.key, performance.now()),
     });
     const listener: Listener = { forwarder };

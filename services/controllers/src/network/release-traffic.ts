@@ -87,7 +87,11 @@ const releaseOf = (pod: Pod): string =>
 
 const createdAt = ({ metadata }: Pod): string => metadata.creationTimestamp ?? "";
 
+/** Whether the node stops a pod that has not been deleted, as in its shutdown. */
+export const isEndedByNode = ({ status }: Pod): boolean =>
+  findCondition(status, "DisruptionTarget", "True")?.reason === "TerminationByKubelet";
+
 function servesUnready(pod: Pod): boolean {
-  if (pod.metadata.annotations?.[SERVE_UNREADY] !== "true" || !isActive(pod)) return false;
+  if (pod.metadata.annotations?.[SERVE_UNREADY] !== "true" || !isActive(pod) || isEndedByNode(pod)) return false;
   return pod.status?.containerStatuses?.some(({ state }) => state?.running !== undefined) ?? false;
 }

@@ -57,9 +57,10 @@ export function watchServices(caches: Informers, enqueue: (key: string) => void)
   );
 }
 
-function selects(service: Service, pod: Pod): boolean {
+const selects = (service: Service, pod: Pod): boolean => selectsLabels(service, pod.metadata.labels ?? {});
+
+export function selectsLabels(service: Service, labels: Readonly<Record<string, string>>): boolean {
   if (!hasSelector(service)) return false;
-  const labels = pod.metadata.labels ?? {};
   return Object.entries(service.spec.selector ?? {}).every(([key, value]) => labels[key] === value);
 }
 
@@ -75,7 +76,7 @@ function endpointFields({ metadata, spec, status }: Pod): string {
     status?.phase,
     ready?.status,
     ready?.reason,
-    findCondition(status, PORTS_CLOSED)?.status,
+    ...["ContainersReady", "DisruptionTarget", PORTS_CLOSED].map((type) => findCondition(status, type)?.status),
     status?.containerStatuses?.map(({ state }) => state?.running?.startedAt),
   ]);
 }

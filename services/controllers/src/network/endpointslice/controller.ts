@@ -19,12 +19,16 @@ import {
   serviceOwner,
 } from "./decide.ts";
 import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
+import { decideWait } from "./waiting.ts";
 
 /**
  * Every node receives every write of a slice, so in large clusters the writes for a Service are at least a batch period
  * apart. The maximum is a quarter of the 2 s that an agent waits for the removal of a terminating pod.
  */
 const BATCH = { fromNodes: 50, msPerNode: 1, maxMs: 500 };
+
+/** No event of a Service's pods follows the limit of its wait, and none need follow a change of its workload. */
+const WAIT_CHECK_MS = 1000;
 
 type Desired = Omit<EndpointSliceObserved, "slices"> & ServiceEndpoints;
 
@@ -66,12 +70,12 @@ export class EndpointSliceController implements ReconcilerSpec {
     const waitMs = this.batchWaitMs(key);
     if (waitMs > 0) return { requeueAfterMs: waitMs };
     this.writtenAt.delete(key);
-    const desired = hasSelector(service) ? this.fromPods(service) : this.fromEndpoints(service);
+    const slices = this.context.caches.endpointSlices.byIndex(BY_SERVICE, key);
+    const desired = hasSelector(service) ? this.fromPods(service, slices) : this.fromEndpoints(service);
     if (desired === undefined) return;
     if (!this.expectations.met(key)) {
       return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     }
-    const slices = this.context.caches.endpointSlices.byIndex(BY_SERVICE, key);
     const actions = decideEndpointSlices({ ...desired, slices });
     const write = async ({ type, slice }: EndpointSliceAction): Promise<void> => {
       const api = this.context.client.resource<EndpointSlice>(ENDPOINTSLICES, namespace);
@@ -91,6 +95,7 @@ export class EndpointSliceController implements ReconcilerSpec {
       if (failure !== undefined) throw failure;
     }
     if (actions.length > 0) this.writtenAt.set(key, this.context.clock.monotonic());
+    if (desired.wait?.since !== undefined) return { requeueAfterMs: WAIT_CHECK_MS };
     if (desired.changesInMs !== undefined) return { requeueAfterMs: desired.changesInMs };
   }
 
@@ -103,9 +108,18 @@ export class EndpointSliceController implements ReconcilerSpec {
     return nodes < BATCH.fromNodes ? 0 : writtenAt + Math.min(nodes * BATCH.msPerNode, BATCH.maxMs) - clock.monotonic();
   }
 
-  private fromPods(service: Service): Desired {
+  private fromPods(service: Service, slices: readonly EndpointSlice[]): Desired {
     const { caches, clock } = this.context;
-    return { owner: serviceOwner(service), ...endpointGroups(sourcesOf(caches, service, clock.now())) };
+    const sources = sourcesOf(caches, service, clock.now());
+    const endpoints = endpointGroups(sources);
+    const { namespace } = service.metadata;
+    const workloads = () => [
+      ...caches.deployments.list(namespace),
+      ...caches.statefulSets.list(namespace),
+      ...caches.daemonSets.list(namespace),
+    ];
+    const wait = decideWait({ ...sources, groups: endpoints.groups, slices, workloads });
+    return { owner: serviceOwner(service), ...endpoints, wait };
   }
 
   /** Returns the desired state mirrored from user-managed Endpoints, or undefined if there are none. */

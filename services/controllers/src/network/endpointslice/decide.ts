@@ -6,6 +6,7 @@ import {
   type Service,
   SERVICES,
 } from "@trireme/api";
+import { type Wait, withWait } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import { stableSuffix } from "../../shared/names.ts";
 import { controllerReference } from "../../shared/ownership.ts";
@@ -52,13 +53,15 @@ export interface EndpointSliceObserved {
   readonly groups: readonly EndpointGroup[];
   /** Existing slices. Slices managed by other controllers are ignored. */
   readonly slices: readonly EndpointSlice[];
+  readonly wait?: Wait;
 }
 
 /**
  * Returns the writes that update the slices. Endpoints stay in their slice, so that a changed pod changes only one
  * slice. Names are derived from the Service's UID, so that a repeated creation fails instead of creating a duplicate.
  */
-export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObserved): EndpointSliceAction[] {
+export function decideEndpointSlices(observed: EndpointSliceObserved): EndpointSliceAction[] {
+  const { owner, groups, slices, wait = {} } = observed;
   const ours = slices.filter(
     (slice) =>
       MANAGERS.has(slice.metadata.labels?.[MANAGED_BY_LABEL]) && slice.metadata.deletionTimestamp === undefined,
@@ -86,9 +89,10 @@ export function decideEndpointSlices({ owner, groups, slices }: EndpointSliceObs
   return [
     ...missing.map((content) => ({
       type: "create" as const,
-      slice: sliceFor(owner, unusedName(owner.service, usedNames), content),
+      slice: withWait(sliceFor(owner, unusedName(owner.service, usedNames), content), wait),
     })),
     ...updates
+      .map((slice) => withWait(slice, wait))
       .filter((slice) => !sameContent(present.get(slice.metadata.name)!, slice))
       .map((slice) => ({ type: "update" as const, slice })),
     ...spare.map((slice) => ({ type: "delete" as const, slice })),
@@ -180,6 +184,7 @@ function withMetadataOf(present: EndpointSlice, next: EndpointSlice): EndpointSl
 function sameContent(a: EndpointSlice, b: EndpointSlice): boolean {
   return (
     canonical(a.metadata.labels) === canonical(b.metadata.labels) &&
+    canonical(a.metadata.annotations ?? {}) === canonical(b.metadata.annotations ?? {}) &&
     canonical(a.metadata.ownerReferences) === canonical(b.metadata.ownerReferences) &&
     samePorts(a.ports, b.ports ?? []) &&
     canonical(a.endpoints ?? []) === canonical(b.endpoints ?? [])

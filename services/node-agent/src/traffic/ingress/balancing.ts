@@ -8,8 +8,10 @@ export const MAX_QUEUE = 1000;
 /** Long enough for new pods to start. */
 const QUEUE_SECONDS = 30;
 
+export const TOO_MANY_WAITING = 'return status 503 content-type text/plain string "too many requests are waiting"';
+
 const QUEUE_RULES = [
-  `  http-request return status 503 content-type text/plain string "too many requests are waiting" if { queue ge ${MAX_QUEUE} }`,
+  `  http-request ${TOO_MANY_WAITING} if { queue ge ${MAX_QUEUE} }`,
   `  timeout queue ${QUEUE_SECONDS}s`,
 ];
 

@@ -47,6 +47,7 @@ import { RequestLog, type RequestLogOptions } from "./request-log.ts";
 import { Secrets } from "./secrets.ts";
 import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
 import { TrafficReader } from "./traffic-reader.ts";
+import { isWaitingTarget, waitingEndpoints, withWaitingTarget } from "./waiting.ts";
 
 /** Minimum interval between updates. */
 const GAP_MS = 500;
@@ -238,7 +239,7 @@ export class IngressProxy {
   }
 
   private targetsOf({ targets }: IngressPlan): IngressTarget[] {
-    return [...targets, ...innerTargets(this.httpPorts)];
+    return [...targets, ...innerTargets(this.httpPorts)].flatMap(withWaitingTarget);
   }
 
   private isRejected(ingress: Ingress): boolean {
@@ -377,10 +378,13 @@ export class IngressProxy {
   private slotsOf(plan: IngressPlan, slices: readonly EndpointSlice[], present: ServerState): ServerState {
     const network = this.options.network();
     const byService = slicesByService(slices);
-    const backends = this.targetsOf(plan).flatMap(({ backend, name }) => {
+    const backends = this.targetsOf(plan).flatMap((target) => {
+      const { backend, name } = target;
       if (backend === undefined) return [];
       const { metadata } = backend.service;
       const own = byService.get(`${metadata.namespace}/${metadata.name}`) ?? [];
+      if (isWaitingTarget(target))
+        return [{ name, namespace: metadata.namespace, endpoints: waitingEndpoints(target, own), expected: 0 }];
       const all = endpointsOf(own, backend.port, network, () => undefined);
       const endpoints = preferredTargets(all, this.options.node, network.zone);
       return [{ name, namespace: metadata.namespace, endpoints, expected: balancingOf(backend.service).expectedPods }];

@@ -7,6 +7,7 @@ import { byVersion, keepAlive, textOf } from "./process.ts";
 import { LOG_RULES, LOG_SETTINGS } from "./request-lines.ts";
 import { BUSY, type Pool, shareRules } from "./shares.ts";
 import type { Slots } from "./slots.ts";
+import { backendRules, isWaitingTarget, waitingServers, withWaitingTarget } from "./waiting.ts";
 
 export interface InnerProxy {
   /** The address and port to which nftables translates the connections. */
@@ -57,7 +58,9 @@ export function innerMap({ ports }: InnerProxy): [name: string, content: string]
 export function innerSections(proxy: InnerProxy, pool: Pool, slotsOf: (name: string) => Slots): string[] {
   return [
     ...frontend(proxy.listener, pool),
-    ...innerTargets(proxy.ports).flatMap((one) => backend(one, slotsOf(one.name), pool)),
+    ...innerTargets(proxy.ports)
+      .flatMap(withWaitingTarget)
+      .flatMap((one) => backend(one, slotsOf(one.name), pool)),
   ];
 }
 
@@ -88,7 +91,7 @@ function frontend(listener: string, pool: Pool): string[] {
       `set-var(sess.protocol) str(h1) if ${isOpen} ${starts(String.raw`\S+ \S+ HTTP/1\.[01]\r?\n`)}`,
       `set-var(sess.protocol) str(tcp) if ${isOpen}`,
     ].map((rule) => `  tcp-request content ${rule}`),
-    "  use_backend %[var(sess.service)]:%[var(sess.protocol)]",
+    ...backendRules("var(sess.service),concat(:,sess.protocol)"),
   ];
 }
 
@@ -104,6 +107,7 @@ function backend(target: InnerTarget, slots: Slots, pool: Pool): string[] {
       "  balance leastconn",
       ...serverLines(slots, ""),
     ];
+  const options = protocol === "h2" ? " proto h2" : "";
   return [
     ...head,
     // A pod may close an idle connection at any moment, and a POST on it could not be repeated.
@@ -115,6 +119,8 @@ function backend(target: InnerTarget, slots: Slots, pool: Pool): string[] {
     "  http-request set-var(txn.original) path",
     ...countingRules(service),
     ...LOG_RULES,
-    ...balancedServers(target.backend.service, slots, protocol === "h2" ? " proto h2" : ""),
+    ...(isWaitingTarget(target)
+      ? waitingServers(slots, options)
+      : balancedServers(target.backend.service, slots, options)),
   ];
 }

@@ -23,6 +23,7 @@ import { BUSY, type Pool, shareRules } from "./shares.ts";
 import { type ServerState, type Slots } from "./slots.ts";
 import { type WebBackend, isWebTarget, webBackend } from "./web-interface.ts";
 import { STICKY_MAP, stickyEntries, stickyRules } from "./sticky.ts";
+import { backendRules, isWaitingTarget, waitingServers, withWaitingTarget } from "./waiting.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
 export interface ProxyAddress {
@@ -122,7 +123,9 @@ export function proxyFiles(
       ...RING_SECTION,
       ...frontend(proxy, pool),
       ...plan.targets.flatMap((target) =>
-        backend(target, state, users.get(target.name), isWebTarget(target) ? web : undefined),
+        withWaitingTarget(target).flatMap((one) =>
+          backend(one, state, users.get(target.name), isWebTarget(target) ? web : undefined),
+        ),
       ),
       ...(proxy.inner === undefined ? [] : innerSections(proxy.inner, pool, state)),
     ]);
@@ -208,7 +211,7 @@ function frontend(proxy: ProxyAddress, pool: Pool): string[] {
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
     ...UNAMBIGUOUS_PATH,
     ...shareRules(`${TARGET},field(1,:)`, "ingress", pool, BUSY).map((rule) => `  http-request ${rule}`),
-    `  use_backend %[${TARGET}]`,
+    ...backendRules(TARGET),
   ];
 }
 
@@ -270,7 +273,9 @@ function backend(
     ...countingRules(target.service),
     ...(target.service === undefined ? [] : LOG_RULES),
     ...(options.pinsClients ? stickyRules(name, target.service) : []),
-    ...balancedServers(served.service, slotsOf(name), serverOptions),
+    ...(isWaitingTarget(target)
+      ? waitingServers(slotsOf(name), serverOptions)
+      : balancedServers(served.service, slotsOf(name), serverOptions)),
   ];
 }
 

@@ -6,6 +6,7 @@ import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Pod } from "@trireme/api
 import { ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { withEnforcedLevels } from "./peers.ts";
+import { PROXY_GID } from "../network/sources.ts";
 import { type PolicyRules, policyRules } from "./policy-rules.ts";
 import type { PolicyState } from "./selection.ts";
 import { renderChanges } from "./render.ts";
@@ -147,6 +148,7 @@ describe("policyRules", () => {
       [
         `meta l4proto tcp ${PORT} { 8080 } ${CLIENT} () accept`,
         `meta l4proto tcp ${PORT} { 8080 } ${CLIENT} (10.244.1.1 10.244.2.1) accept`,
+        `meta l4proto tcp ${PORT} { 8080 } meta skgid ${PROXY_GID} accept`,
       ],
       undefined,
     ],

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { Ipv4, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
 import { parsePort } from "@trireme/api";
 import { ADMITS_PUBLISHED, NAME_LABEL, TARGET_PORT } from "@trireme/contracts";
-import { proxySource } from "../network/sources.ts";
+import { PROXY_GID, proxySource } from "../network/sources.ts";
 import { httpClients } from "./http-clients.ts";
 import { DNS, INGRESS, NODE_CLIENTS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
@@ -191,7 +191,8 @@ class Builder {
       const client = { namespace: "kube-system", labels: { [NAME_LABEL]: name } };
       if (!this.peers.isSelected(pods, namespace, client)) return [];
       this.addresses(`from-${name}`, this.state.podCidrs.map(source));
-      return [[`${CLIENT} @from-${name}`]];
+      // Through a cluster IP, the proxy reaches the pods of its own node from the node's address.
+      return [[`${CLIENT} @from-${name}`], ...(name === "ingress" ? [[`meta skgid ${PROXY_GID}`]] : [])];
     });
   }
 

@@ -77,6 +77,14 @@ export function endpointsOf(
   return chosen.slice(0, MAX_TARGETS).map(([, entry]) => entry);
 }
 
+/** Returns the distinct addresses of all endpoints, whatever their conditions. */
+export function addressesOf(slices: readonly EndpointSlice[]): Ipv4[] {
+  const all = slices.flatMap(({ endpoints = [] }) =>
+    endpoints.flatMap(({ addresses }) => parseIpv4(addresses?.[0]) ?? []),
+  );
+  return [...new Set(all)].toSorted().slice(0, MAX_TARGETS);
+}
+
 /** A target for the ports that a Service does not list. */
 export type PodTarget = Pick<Target, "ip">;
 

@@ -27,6 +27,7 @@ import { clientChains, clientSets, hasClients, selectByClient } from "./affinity
 import type { PodTarget, Target } from "./endpoints.ts";
 import { type NodeNetwork, isPoolAddress } from "./node-network.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
+import { waitChainOf, waitChains, waitSets } from "./waiting.ts";
 
 /** The nftables table of the Service proxy. */
 export const TABLE = "trireme-proxy";
@@ -61,6 +62,7 @@ export function serviceTable(rules: readonly PortRule[]): NftTable {
     ),
     ...servicePorts(rules),
     ...rules.flatMap(clientSets),
+    ...rules.flatMap(waitSets),
   ];
   return { sets: new Map(sets), chains: new Map(rules.flatMap(serviceChains)) };
 }
@@ -123,9 +125,13 @@ const FROM_OUTSIDE = "ip saddr != @pod-cidrs fib saddr type != local";
 /** Targets of a Service port regardless of its traffic policies. */
 const clusterTargets = (rule: PortRule): readonly Target[] => rule.clusterTargets ?? rule.targets;
 
+/** Whether the node ports and external addresses of a Service port have a chain. */
+const isDispatched = (rule: PortRule): boolean => clusterTargets(rule).length > 0 || rule.wait !== undefined;
+
 /** Returns the rules for node ports and external addresses. */
 function externalRules(rule: PortRule): string[] {
   const { localTargets } = rule;
+  if (clusterTargets(rule).length === 0) return [];
   if (localTargets === undefined) return ["jump mark-masquerade", ...selectTarget(rule, clusterTargets(rule))];
   if (localTargets.length > 0) return selectTarget(rule, localTargets);
   // As in kube-proxy, `externalTrafficPolicy: Local` does not apply to traffic from pods or from the node itself.
@@ -153,10 +159,11 @@ function toProxy({ proxy }: PortRule): string[] {
 function serviceChains(rule: PortRule): [string, NftChain][] {
   const { externalIPs, loadBalancerIPs, nodePort, sourceRanges, targets } = rule;
   const { balanced, external, internal } = chainsOf(rule);
-  const chains = clientChains(rule);
+  const chains = [...clientChains(rule), ...waitChains(rule)];
   if (targets.length > 0) chains.push(chain(internal, ...toProxy(rule), ...selectTarget(rule, targets)));
-  if (clusterTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
-    chains.push(chain(external, ...externalRules(rule)));
+  if (isDispatched(rule) && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
+    const wait = rule.wait === undefined ? [] : [`jump ${waitChainOf(rule)}`];
+    chains.push(chain(external, ...wait, ...externalRules(rule)));
     if (sourceRanges !== undefined) {
       chains.push(chain(balanced, ...sourceRanges.map((range) => `ip saddr ${range} goto ${external}`), "drop"));
     }
@@ -177,6 +184,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   const nodePorts: string[] = [];
   const published: string[] = [];
   const fallbacks: string[] = [];
+  const waits: string[] = [];
   const refused: string[] = [];
   const closed: string[] = [];
   const refusedPorts: string[] = [];
@@ -187,20 +195,21 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     if (targets.length > 0) addresses.push(`${keyOf(clusterIP)} : goto ${internal}`);
     else refused.push(`${keyOf(clusterIP)} : goto refuse`);
     if (rule.fallback?.length) fallbacks.push(`${clusterIP} : goto all/${clusterIP}`);
-    const isOpen = clusterTargets(rule).length > 0;
-    if (isOpen) {
+    if (rule.wait !== undefined) waits.push(`${clusterIP} : jump ${waitChainOf(rule)}`);
+    if (isDispatched(rule)) {
       addresses.push(...externalIPs.map((ip) => `${keyOf(ip)} : goto ${external}`));
       addresses.push(...loadBalancerIPs.map((ip) => `${keyOf(ip)} : goto ${balanced}`));
       if (rule.isOnAllAddresses) published.push(`${protocol} . ${port} : goto ${balanced}`);
-    } else if (!isShared(rule)) {
-      closed.push(...[...externalIPs, ...loadBalancerIPs].map(keyOf));
     }
+    const isOpen = clusterTargets(rule).length > 0;
+    if (!isOpen && !isShared(rule)) closed.push(...[...externalIPs, ...loadBalancerIPs].map(keyOf));
     if (nodePort === undefined) continue;
-    if (isOpen) nodePorts.push(`${protocol} . ${nodePort} : goto ${external}`);
+    if (isDispatched(rule)) nodePorts.push(`${protocol} . ${nodePort} : goto ${external}`);
     if (!isOpen || rule.localTargets?.length === 0) refusedPorts.push(`${protocol} . ${nodePort} : goto refuse`);
   }
   return [
     verdictMap("service-addresses", BY_ADDRESS, addresses),
+    verdictMap("service-waits", "ipv4_addr", waits),
     verdictMap("service-fallbacks", "ipv4_addr", fallbacks),
     verdictMap("service-node-ports", BY_PORT, nodePorts),
     verdictMap("service-published-ports", BY_PORT, published),
@@ -263,6 +272,7 @@ function filters(toApi: readonly string[]): [string, NftChain][] {
       `${ADDRESS_KEY} @free-ports jump shared-ports`,
       // A Service must not take over ports of the node's own processes, on any of its addresses.
       "fib daddr type local meta l4proto . th dport @cluster-ports return",
+      "ip daddr vmap @service-waits",
       `${ADDRESS_KEY} vmap @service-addresses`,
       "ip daddr vmap @service-fallbacks",
       `${LOCAL} meta l4proto . th dport vmap @service-node-ports`,

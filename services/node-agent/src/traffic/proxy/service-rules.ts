@@ -10,10 +10,18 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort, selectsPrimary } from "@trireme/contracts";
+import {
+  ALL_PORTS,
+  HOST_IP,
+  SOURCE_RANGES,
+  isAllocated,
+  isShareablePort,
+  isWaiting,
+  selectsPrimary,
+} from "@trireme/contracts";
 import { proxySource } from "../network/sources.ts";
 import type { PodTarget, Target } from "./endpoints.ts";
-import { endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
+import { addressesOf, endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { NO_NETWORK, isPodAddress, isPoolAddress, proxiedKey } from "./node-network.ts";
@@ -50,6 +58,8 @@ export interface PortRule {
   readonly hasPrimary?: true;
   /** Set if the node's haproxy serves the port of the cluster IP, at this address. */
   readonly proxy?: Ipv4;
+  /** Set while new connections wait for the next pod, except those from the Service's own pods. */
+  readonly wait?: { readonly ownPods: readonly Ipv4[] };
 }
 
 /** Returns all internal and external targets of a Service port. May contain duplicates. */
@@ -99,6 +109,7 @@ export function portRules(
     const poolIPs = loadBalancerIPs.filter((ip) => isPoolAddress(network, ip));
     const sourceRanges = sourceRangesOf(service);
     const fallbackPort = service.metadata.annotations?.[ALL_PORTS] === "true" ? service.spec.ports?.[0] : undefined;
+    const wait = isWaiting(own) ? { ownPods: addressesOf(own) } : undefined;
     for (const port of service.spec.ports ?? []) {
       const protocol = PROTOCOLS[port.protocol ?? "TCP"];
       const number = parsePort(port.port);
@@ -133,7 +144,7 @@ export function portRules(
           : { targets }),
         ...(preferred.length > 0 ? { localTargets: preferred } : {}),
         ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
-        ...(protocol === "tcp" && proxyOf(network, service, number)),
+        ...(wait ? { wait } : protocol === "tcp" && proxyOf(network, service, number)),
         ...(selectsPrimary(service) && { hasPrimary: true }),
         ...(port === fallbackPort ? { fallback: preferredTargets(podsOf(own, network), nodeName, network.zone) } : {}),
       });
