@@ -48,6 +48,7 @@ test/e2e/compose/unchanged.test.ts: 94
 test/e2e/compose/undo.test.ts: 79
 test/e2e/compose/users.test.ts: 121
 test/e2e/compose/volumes.test.ts: 58
+test/e2e/compose/waiting.test.ts: 90
 test/e2e/compose/words.test.ts: 150
 test/e2e/compose/workflow.test.ts: 457
 test/e2e/control-plane/bus.test.ts: 16

@@ -1,5 +1,6 @@
 /** The requests for a release, and their preview. Pure; `planner.ts` sends the dry runs. */
 import {
+  type EndpointSlice,
   type KubeObject,
   type PersistentVolumeClaim,
   type ProjectProblem,
@@ -43,6 +44,8 @@ export interface Deployed extends ProjectRecord {
   readonly members: readonly KubeObject[];
   /** All claims of the namespace. */
   readonly claims: readonly PersistentVolumeClaim[];
+  /** The endpoints of its Services, which record how long visitors last waited. Undefined if the user cannot read them. */
+  readonly slices?: readonly EndpointSlice[] | undefined;
   /** Why revisions are missing. */
   readonly warnings: readonly string[];
 }
@@ -173,6 +176,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
   const differences = summarize(
     changes,
     others.filter(({ kind }) => kind === "ConfigMap" || kind === "Secret"),
+    deployed.slices,
   );
   const unusedVolumes = claimNames(unused);
   return { ...request, problems, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };

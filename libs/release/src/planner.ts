@@ -5,6 +5,8 @@ import {
   CONFIGMAPS,
   type ConfigMap,
   type Deployment,
+  ENDPOINTSLICES,
+  type EndpointSlice,
   type KubeObject,
   MAX_MANIFEST_BYTES,
   MAX_MANIFEST_OBJECTS,
@@ -103,11 +105,13 @@ export async function readMembers(api: Api, name: string): Promise<Pick<Deployed
 
 export async function readDeployed(api: Api, name: string, store = storeOf(api, name)): Promise<Deployed> {
   const warnings: string[] = [];
-  const [record, objects] = await Promise.all([
+  const listing = api.resource<EndpointSlice>(ENDPOINTSLICES, name).list({ labelSelector: memberSelector(name) });
+  const [record, objects, slices] = await Promise.all([
     readRecord(store, (secret, reason) => warnings.push(`${secret} of ${name} is skipped: ${reason}`)),
     readMembers(api, name),
+    ignoring("Forbidden", listing),
   ]);
-  return { ...record, ...objects, warnings };
+  return { ...record, ...objects, slices: slices?.items, warnings };
 }
 
 /** Returns the cluster's settings, or undefined if there are none or the caller may not read them. */

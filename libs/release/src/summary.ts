@@ -4,6 +4,7 @@ import {
   type Container,
   type CronJob,
   type Deployment,
+  type EndpointSlice,
   type HorizontalPodAutoscaler,
   type Ingress,
   type Job,
@@ -24,15 +25,18 @@ import {
   CONFIG_CHECKSUM,
   DEPENDS_ON,
   MAX_LOSS,
+  MAX_WAIT_SECONDS,
   NAME_LABEL,
   ON_FAILURE,
   VOLUME_ANNOTATIONS,
+  canWait,
   isDatabaseImage,
   isStopped,
   nameInFile,
   postgresMajor,
   shownImageName,
   standbyCountOf,
+  waitOf,
   withoutMembers,
 } from "@trireme/contracts";
 import { conflicts, keepsOldPods, startsFirst, usesNode, writtenBy } from "./deletions.ts";
@@ -61,6 +65,7 @@ export interface Difference {
 
 const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
 const WITHOUT_DOWNTIME = "restarts, without downtime";
+const WITH_WAIT = `restarts; visitors wait up to ${MAX_WAIT_SECONDS} s`;
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
@@ -76,8 +81,15 @@ const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContai
 const isDescribed = (key: string): boolean =>
   DESCRIBED.test(key) || (key.includes("trireme.dev/") && !Object.hasOwn(KEYS, key));
 
-/** Returns the differences, those of services first. `replaced` are the versions of files that only old pods mount. */
-export function summarize(changes: readonly ObjectChange[], replaced: readonly KubeObject[] = []): Difference[] {
+/**
+ * Returns the differences, those of services first. `replaced` are the versions of files that only old pods mount, and
+ * `slices` are the project's endpoints.
+ */
+export function summarize(
+  changes: readonly ObjectChange[],
+  replaced: readonly KubeObject[] = [],
+  slices: readonly EndpointSlice[] = [],
+): Difference[] {
   const before = [...changes.flatMap((it) => it.before ?? []), ...replaced];
   const after = [...changes.flatMap((it) => it.after ?? []), ...replaced];
   const serviceOf = ({ object }: ObjectChange): string => object.metadata.labels?.[NAME_LABEL] ?? "";
@@ -85,7 +97,7 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
   const groups = Map.groupBy(changes, serviceOf);
   const interrupted = interruptions(before, after);
   const services = [...groups].flatMap(([name, own]) => {
-    const old = stateOf(name, before);
+    const old = stateOf(name, [...before, ...slices]);
     const next = stateOf(name, after);
     if (name === "" || (old ?? next) === undefined) return [];
     groups.delete(name);
@@ -118,8 +130,10 @@ function earlyStop({ workload }: State, changes: readonly ObjectChange[]): Line[
 /** Names the addresses that a service gets with downtime, and withdraws the promise of both services that are involved. */
 function withInterruptions(name: string, lines: readonly Line[], all: readonly Interruption[]): Line[] {
   const isInvolved = all.some(({ from, to }) => from === name || to === name);
+  const withdrawn = ({ text }: Line): string =>
+    text.startsWith(WITH_WAIT) ? "restarts, with downtime" : text === WITHOUT_DOWNTIME ? "restarts" : text;
   return [
-    ...lines.map((line) => (isInvolved && line.text === WITHOUT_DOWNTIME ? { ...line, text: "restarts" } : line)),
+    ...lines.map((line) => (isInvolved ? { ...line, text: withdrawn(line) } : line)),
     ...all.flatMap(({ text, to }) => (to === name ? { text } : [])),
   ];
 }
@@ -180,6 +194,8 @@ function stateOf(name: string, all: readonly KubeObject[]) {
     replicas: autoscaler
       ? `${autoscaler.spec.minReplicas ?? 1} to ${autoscaler.spec.maxReplicas}`
       : (workload.spec.replicas ?? completionsOf(found!)),
+    services: ofKind<Service>("Service"),
+    slices: own.filter((one) => "addressType" in one) as EndpointSlice[],
     policy: ofKind<NetworkPolicy>("NetworkPolicy")[0],
     ports: ofKind<Service>("Service").flatMap(publishedPorts),
     hosts: ofKind<Ingress>("Ingress").flatMap(({ spec }) => (spec?.rules ?? []).flatMap(({ host }) => host ?? [])),
@@ -260,7 +276,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
     lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
   }
   return restarts
-    ? [...lines, { topic: "restart", text: restartOfMembers(old, next) ?? restartOf(next, changed) }]
+    ? [...lines, { topic: "restart", text: restartOfMembers(old, next) ?? restartOf(old, next, changed) }]
     : lines;
 }
 
@@ -274,7 +290,8 @@ function restartOfMembers({ standbys: before }: State, { standbys, workload }: S
   return `restarts with ${data}; writes pause meanwhile, and then ${standbys} standbys copy all data to other nodes`;
 }
 
-function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): string {
+function restartOf(old: State, next: State, changes: readonly ObjectChange[]): string {
+  const { workload, pod } = next;
   const { replicas = 1, strategy } = workload.spec;
   if (replicas === 0) return "has no pods";
   if (workload.kind === "CronJob") return "changes from its next run on";
@@ -289,7 +306,17 @@ function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): 
     writtenBy(pod).length === 0 || usesNode(pod) || pod.containers.some(({ image }) => isDatabaseImage(image));
   const advice =
     "; if it is no database, and two pods may share its volumes, `deploy.update_config.order: start-first` avoids that";
-  return `restarts, with downtime${mustStop ? "" : advice}`;
+  const isNew = results.includes("created");
+  const restart = !isNew && canWait(next.services, pod) ? restartWithWait(old.slices) : "restarts, with downtime";
+  return restart + (mustStop ? "" : advice);
+}
+
+/** Returns the sentence of the restart. `slices` are those of the service's names and published ports. */
+function restartWithWait(slices: readonly EndpointSlice[]): string {
+  const last = Math.max(0, ...slices.map((slice) => waitOf([slice]).lastSeconds ?? 0));
+  if (last > MAX_WAIT_SECONDS)
+    return `restarts, with downtime: last time, it took longer than the ${MAX_WAIT_SECONDS} s that visitors wait`;
+  return last === 0 ? WITH_WAIT : `${WITH_WAIT}, last time ${last} s`;
 }
 
 /** Shows only the part of an image's name that differs. */

@@ -25,6 +25,8 @@ const FIRST_PORT = 17_000;
 const VISIT_MS = 300;
 /** Shorter than a minute, to which the run of a job is attributed. */
 const PATIENCE_MS = 45_000;
+/** A request may wait for the next pod, and TCP then needs up to 16 s for its next attempt. */
+const RESPONSE_MS = 50_000;
 const COMMAND_MS = 400_000;
 const TIMEOUT_MS = 1_500_000;
 
@@ -60,7 +62,7 @@ async function recordVisits(address: string, ledger: Ledger, signal: AbortSignal
     const at = Date.now();
     const response = await fetchText(
       `http://${node}${isPort ? address : ""}/`,
-      undefined,
+      RESPONSE_MS,
       isPort ? {} : { host: address },
     ).then(
       (page) => ({ page: page.trim() }),

@@ -11,6 +11,12 @@ function bug(name: string, file: string, from: string, to: string): Bug<string> 
 /** Every bug that the pairs of versions must be able to find. */
 export const BUGS: readonly Bug<string>[] = [
   bug("promise no downtime to a service that stops first", SUMMARY, "if (startsFirst(workload)) return", "return"),
+  bug(
+    "end the wait of visitors before the next pod has started",
+    "controllers/src/network/endpointslice/waiting.ts",
+    " && hasStarted(pod)",
+    "",
+  ),
   bug("leave a restart out of the plan", SUMMARY, " || !jsonEqual(old.template, next.template)", ""),
   bug("print a fix that the parser rejects", "release/src/plan.ts", "tri backup enable", "tri backup enable --now"),
   bug("advise a rollback to the failed revision", FAILURE, ADVICE, ADVICE.replace("}", " + 1}")),

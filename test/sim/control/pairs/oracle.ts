@@ -4,6 +4,7 @@ import { brokenPromise } from "./promises.ts";
 import {
   type Evidence,
   type Step,
+  VISITORS_WAIT,
   announcesDowntime,
   appliedBy,
   earlierRuns,
@@ -63,7 +64,7 @@ function missingPods(step: Evidence): string[] {
     const stopsFirst = [step.from, step.to].some((version) => version[name]!.order === "stop-first");
     const least = Math.min(needed, counts[0]!) - Number(stopsFirst);
     const fewest = Math.min(...counts);
-    return fewest >= least || announcesDowntime(step, name)
+    return fewest >= least || announcesDowntime(step, name) || says(step, name, VISITORS_WAIT)
       ? []
       : `${name} had ${fewest} ready pods, and needs ${least}`;
   });

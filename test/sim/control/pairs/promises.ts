@@ -3,6 +3,7 @@ import { HOST_VARIABLE } from "@trireme/contracts";
 import {
   type Evidence,
   type Sentence,
+  VISITORS_WAIT,
   earlierRuns,
   failedVisits,
   keptAddresses,
@@ -155,7 +156,8 @@ function isNewObject({ name, step: { command, from, to } }: Claim): boolean {
 /** The rules of `oracle.ts` check the state after a release, and what the plan does not announce. */
 const PROMISES: readonly (readonly [RegExp, (claim: Claim) => boolean])[] = [
   [/^restarts, without downtime$/, (claim) => isServed(claim) && isReplaced(claim)],
-  [/^restarts, with downtime(?:; if it is no database, .*)?$/, (claim) => stopsFirst(claim) && isReplaced(claim)],
+  [/^restarts, with downtime(?:[;:] .*)?$/, (claim) => stopsFirst(claim) && isReplaced(claim)],
+  [VISITORS_WAIT, (claim) => stopsFirst(claim) && isReplaced(claim)],
   [/^restarts$/, isReplaced],
   [/^(port \d+|\S+\/) moves with downtime, because .+$/, movesFromAnother],
   [/^runs again$/, runsOnceAndFirst],

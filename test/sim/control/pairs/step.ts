@@ -48,8 +48,14 @@ export function returnsWithDowntime(step: Step, service: string): boolean {
   return step.outcome === "undone" && stopsFirst && isSingle && says(step, service, /^restarts/);
 }
 
+export const VISITORS_WAIT =
+  /^restarts; visitors wait up to 30 s(?:, last time \d+ s)?(?:; if it is no database, .*)?$/;
+
+/** A wait ends when the next pod crashes, so it prevents no downtime in a release that fails. */
 export const announcesDowntime = (step: Step, service: string): boolean =>
-  says(step, service, /^(?:restarts|stops before \S+ starts), with downtime/) || returnsWithDowntime(step, service);
+  says(step, service, /^(?:restarts|stops before \S+ starts), with downtime/) ||
+  (step.outcome !== "released" && says(step, service, VISITORS_WAIT)) ||
+  returnsWithDowntime(step, service);
 
 export const shownAddress = (address: string): string =>
   address.startsWith(":") ? `port ${address.slice(1)}` : `${address}/`;

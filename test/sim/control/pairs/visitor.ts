@@ -9,7 +9,7 @@ import {
   type ServicePort,
   claimsOf,
 } from "@trireme/api";
-import { planIngresses } from "@trireme/contracts";
+import { isWaiting, planIngresses } from "@trireme/contracts";
 import type { MemoryApi } from "@trireme/simulator";
 import { endpointsOf } from "../../../../services/node-agent/src/traffic/proxy/endpoints.ts";
 import { NO_NETWORK } from "../../../../services/node-agent/src/traffic/proxy/node-network.ts";
@@ -47,13 +47,14 @@ function responseOf(api: MemoryApi, pod: Pod | undefined): Response {
   return { page: [variableOf(pod, "NAME"), variableOf(pod, "VERSION"), ...identifiers].join(" ") };
 }
 
-/** Returns each response that a request for a host or a published port can get now. */
+/** Returns each response that a request for a host or a published port can get now. A waiting one gets none. */
 export function responsesAt(api: MemoryApi, kubelet: Kubelet, address: string): Response[] {
   const backend = backendOf(api, address);
   if (backend === undefined) return [{ error: "no route" }];
   const slices = api
     .objects(ENDPOINTSLICES)
     .filter(({ metadata }) => metadata.labels?.["kubernetes.io/service-name"] === backend.service.metadata.name);
+  if (isWaiting(slices)) return [];
   const pods = endpointsOf(slices, backend.port, NO_NETWORK, () => {}).map(({ target }) =>
     kubelet.listenerAt(target.ip, target.port),
   );

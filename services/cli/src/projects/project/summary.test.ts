@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import type { Deployment, KubeObject } from "@trireme/api";
-import { CONFIG_CHECKSUM, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import type { Deployment, EndpointSlice, KubeObject } from "@trireme/api";
+import { CONFIG_CHECKSUM, LAST_WAIT_SECONDS, NAME_LABEL, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { type ObjectChange, resumePatch, startPatch, stopPatch, summarize } from "@trireme/release";
 import { expect, it, onTestFinished } from "vitest";
 import { convertProject, readProject } from "../../shared/compose/read.ts";
@@ -17,7 +17,7 @@ function objectsOf(compose: string, files: Record<string, string> = {}): readonl
   return convertProject(readProject([dir], { projectName: "shop" }), { target: "trireme" }).objects;
 }
 
-function linesOf(old: readonly KubeObject[], next: readonly KubeObject[]): string[] {
+function linesOf(old: readonly KubeObject[], next: readonly KubeObject[], slices: EndpointSlice[] = []): string[] {
   const byName = Map.groupBy([...old, ...next], ({ kind, metadata }) => `${kind}/${metadata.name}`);
   const changes = [...byName.values()].map((versions): ObjectChange => {
     const [before, after] = [old, next].map((all) => versions.find((one) => all.includes(one)));
@@ -25,7 +25,7 @@ function linesOf(old: readonly KubeObject[], next: readonly KubeObject[]): strin
     const update = isDeepStrictEqual(before, after) ? "unchanged" : "configured";
     return { object, before, after, result: !before ? "created" : after ? update : "deleted" };
   });
-  return formatSummary(summarize(changes), (_, text) => text);
+  return formatSummary(summarize(changes, [], slices), (_, text) => text);
 }
 
 it("describes changes in the terms of the compose file, without the values of variables", () => {
@@ -71,7 +71,23 @@ it("names the key that avoids downtime, except for a database", () => {
   expect(restart("shop:1", "shop:2", "deploy: {update_config: {order: start-first}}")).toBe(
     "web: restarts, without downtime",
   );
-  expect(restart("redis:1", "redis:2")).toBe("web: restarts, with downtime");
+  expect(restart("redis:1", "redis:2")).toBe("web: restarts; visitors wait up to 30 s");
+});
+
+it.each([
+  ["ports: ['80:80']", [], "restarts; visitors wait up to 30 s"],
+  ["expose: [80]", ["4", "7"], "restarts; visitors wait up to 30 s, last time 7 s"],
+  ["expose: [80]", ["31"], "restarts, with downtime: last time, it took longer than the 30 s that visitors wait"],
+  ["expose: [53/udp]", [], "restarts, with downtime"],
+  ["healthcheck: {test: 'true'}, network_mode: host", [], "restarts, with downtime"],
+])("says of a service that stops first, with %s and the last waits %j: %s", (keys, waits, sentence) => {
+  const version = (tag: number) =>
+    objectsOf(`services: {web: {image: "shop:${tag}", ${keys}, deploy: {update_config: {order: stop-first}}}}`);
+  const slices = waits.map((seconds) => ({
+    metadata: { name: "web", labels: { [NAME_LABEL]: "web" }, annotations: { [LAST_WAIT_SECONDS]: seconds } },
+    addressType: "IPv4",
+  }));
+  expect(linesOf(version(1), version(2), slices as EndpointSlice[]).at(-1)).toBe(`web: ${sentence}`);
 });
 
 it("names the cause of a restart that only a checksum shows", () => {
