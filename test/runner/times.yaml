@@ -68,6 +68,7 @@ test/e2e/failures/kill-matrix.test.ts: 71
 test/e2e/failures/lost-server.test.ts: 63
 test/e2e/failures/machine-down.test.ts: 435
 test/e2e/failures/silence.test.ts: unmeasured
+test/e2e/failures/spread.test.ts: unmeasured
 test/e2e/failures/wrong-clock.test.ts: unmeasured
 test/e2e/local-cluster/purge.test.ts: 6
 test/e2e/local-cluster/purge.test.ts --exhaustive: unmeasured

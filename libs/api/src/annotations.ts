@@ -152,6 +152,11 @@ export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", 
 export const PROVEN = annotation("trireme.dev/proven", "Pod", "controller", "boolean");
 /** Marks the replacement of a pod that has completed. Its containers count as completed, and do not start. */
 export const COMPLETED = annotation("trireme.dev/completed", "Pod", "controller", "boolean");
+/**
+ * Requests the replacement of a stateless pod of a compose service. The pod is deleted once all replicas serve without
+ * it. The value is the time of the request, which expires after five minutes.
+ */
+export const LEAVING = annotation("trireme.dev/leaving", "Pod", ["client", "controller"], "time");
 /** The only pod of a Deployment is replaced once it has stopped, or once its node is lost. */
 export const SINGLETON = annotation("trireme.dev/singleton", "Pod", "client", "boolean");
 /** The seconds that the pod's health checks allow for its start. */

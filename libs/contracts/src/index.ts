@@ -53,6 +53,7 @@ export { isStopped } from "./compose/stopped.ts";
 export { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "./controller-accounts.ts";
 export * from "./balancing.ts";
 export * from "./waiting.ts";
+export * from "./leaving.ts";
 export { isImageName, referenceOf, registryHost, registryOf, repositoryOf } from "./images/image-name.ts";
 export {
   IMAGES_RESOURCE,

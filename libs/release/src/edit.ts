@@ -19,7 +19,7 @@ export function editedRevision({ project, revisions }: ProjectRecord): Revision 
   return isLatest ? latest : "The latest revision cannot be read. Run `tri up`.";
 }
 
-const isReleasing = ({ metadata, status }: Project): boolean =>
+export const isReleasing = ({ metadata, status }: Project): boolean =>
   status?.observedGeneration !== metadata.generation || !isConditionTrue(status, "Finished");
 
 /**

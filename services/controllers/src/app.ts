@@ -62,6 +62,7 @@ import {
   createRootCaController,
   createServiceAccountController,
 } from "./cluster/serviceaccount/controller.ts";
+import { SpreadController } from "./workloads/spread/controller.ts";
 import { StatefulSetController } from "./workloads/statefulset/controller.ts";
 import { readState, statePage } from "./cluster/statemetrics/page.ts";
 
@@ -226,6 +227,7 @@ function createReconcilers(
   return [
     new DeploymentController(contextOf("deployment-controller")),
     new ReplicaSetController(contextOf("replicaset-controller")),
+    new SpreadController(contextOf("replicaset-controller", "spread-controller")),
     new ReplicationManager(contextOf("replication-controller")),
     new DaemonSetController(contextOf("daemon-set-controller", "daemonset-controller")),
     new StatefulSetController(contextOf("statefulset-controller")),

@@ -12,6 +12,13 @@
     - it: writer of a volume, a terminating pod
       code: " && !mustWait"
       without: ""
+- file: libs/contracts/src/leaving.ts
+  destroys: a database, by a replacement beside a pod that is marked as leaving
+  test: services/controllers/src/workloads/replicaset/decide.test.ts
+  guards:
+    - it: gets no second writer of its volume
+      code: " || !isMovable(pod)"
+      without: ""
 - file: services/node-agent/src/node/eviction/victim.ts
   destroys: the files of an evicted pod outside of its claims
   test: services/node-agent/src/node/eviction/eviction-manager.test.ts

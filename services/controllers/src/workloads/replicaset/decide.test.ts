@@ -1,5 +1,6 @@
-import { FENCING, type Pod, type ReplicaSet, SINGLETON } from "@trireme/api";
+import { FENCING, LEAVING, type Pod, type ReplicaSet, SINGLETON, WARM_UP_SECONDS, formatTime } from "@trireme/api";
 import { createPrng } from "@trireme/base";
+import { LEAVING_MS, PORTS_CLOSED } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { decideReplicaSet, isMinorProgress, withReplicaFailure } from "./decide.ts";
 import { podFromTemplate } from "./pod-from-template.ts";
@@ -229,4 +230,54 @@ it.each([
     NOW,
   );
   expect(actions.map(({ type }) => type)).toEqual(expected);
+});
+
+describe("a leaving pod", () => {
+  const serving = (name: string, node = "n1"): Pod => pod(name, { node, readySince: formatTime(NOW - 60_000) });
+  const warming = pod("new", { node: "n2", readySince: formatTime(NOW - 2000) });
+  const closed = serving("new", "n2");
+  closed.status!.conditions!.push({ type: PORTS_CLOSED, status: "True" });
+
+  function marked(name: string, agoMs = 0, annotations = {}): Pod {
+    const one = serving(name);
+    one.metadata.annotations = { [WARM_UP_SECONDS]: "6", [LEAVING]: formatTime(NOW - agoMs), ...annotations };
+    return one;
+  }
+
+  const summarize = (set: ReplicaSet, pods: Pod[]): string[] =>
+    decide(set, pods).actions.map((one) => `${one.type} ${"pod" in one ? one.pod.metadata.name : one.count}`);
+
+  it.each<[string, number, Pod[], string[]]>([
+    ["gets a replacement", 2, [marked("old"), serving("a")], ["create 1"]],
+    ["stays while the replacement starts", 1, [marked("old"), pod("new")], []],
+    ["stays while the replacement warms up", 1, [marked("old"), warming], []],
+    ["stays until the replacement listens", 1, [marked("old"), closed], []],
+    ["stays if the node of the replacement is lost", 1, [marked("old"), serving("new", "lost")], []],
+    ["stays while another replica is down", 2, [marked("old"), pod("a"), serving("new")], []],
+    ["is deleted once the replacement serves", 1, [marked("old"), serving("new")], ["delete old"]],
+    ["is deleted for each replacement", 2, [marked("a"), marked("b"), serving("c"), pod("d")], ["delete a"]],
+    ["is deleted in a scale-down", 0, [marked("old"), pod("new")], ["delete new", "delete old"]],
+    ["outlasts a replacement that is late", 2, [marked("old", LEAVING_MS), serving("a"), warming], ["delete new"]],
+    ["counts if its time is far ahead", 1, [marked("old", -3_600_000)], []],
+    ["counts if its time is malformed", 1, [marked("old", 0, { [LEAVING]: "soon" })], []],
+    ["counts if it must not run twice", 1, [marked("old", 0, { [SINGLETON]: "true" })], []],
+  ])("%s", (_, replicas, pods, expected) => {
+    expect(summarize(replicaSet(replicas, 6), pods)).toEqual(expected);
+  });
+
+  it("gets no second writer of its volume", () => {
+    const writer = marked("old");
+    writer.spec.volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
+    expect(summarize(replicaSet(1), [writer])).toEqual([]);
+  });
+
+  it("counts if the template has the mark", () => {
+    const set = replicaSet(1);
+    set.spec.template.metadata!.annotations = { [LEAVING]: formatTime(NOW) };
+    expect(summarize(set, [marked("old")])).toEqual([]);
+  });
+
+  it("requeues its ReplicaSet for the expiry of the mark", () => {
+    expect(decide(replicaSet(1), [marked("old", 1000), pod("new")]).requeueAfterMs).toBe(LEAVING_MS - 1000);
+  });
 });

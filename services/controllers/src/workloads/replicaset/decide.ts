@@ -1,4 +1,5 @@
 import {
+  LEAVING,
   type Pod,
   type ReplicaSet,
   type ReplicaSetCondition,
@@ -6,7 +7,7 @@ import {
   findCondition,
 } from "@trireme/api";
 import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
-import { exclusiveVolumes, isLostSingleton, isSingleton } from "@trireme/contracts";
+import { exclusiveVolumes, isListening, isLostSingleton, isSingleton, msWhileLeaving } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { rankForDeletion } from "./rank.ts";
@@ -36,7 +37,7 @@ export type ReplicaSetAction =
 export interface ReplicaSetDecision {
   readonly actions: readonly ReplicaSetAction[];
   readonly status: ReplicaSetStatus;
-  /** Time until the next ready pod becomes available. */
+  /** Time until the next ready pod becomes available, or the next mark of a leaving pod expires. */
   readonly requeueAfterMs?: number;
 }
 
@@ -50,25 +51,50 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
     ...adopt.filter(isActive).map((pod) => ({ type: "adopt" as const, pod })),
     ...release.map((pod) => ({ type: "release" as const, pod })),
   ];
+  // With a mark in the template, each replacement would be replaced in turn.
+  const isMarkInherited = replicaSet.spec.template.metadata?.annotations?.[LEAVING] !== undefined;
+  const leaving = isMarkInherited ? [] : active.filter((pod) => msWhileLeaving(pod, now) > 0);
   if (replicaSet.metadata.deletionTimestamp === undefined) {
-    const surplus = active.length - (replicaSet.spec.replicas ?? 1);
+    const surplus = active.length - leaving.length - (replicaSet.spec.replicas ?? 1);
     // A pod writes its volumes until it has terminated.
     const isExclusive = (pod: Pod): boolean =>
       exclusiveVolumes(replicaSet).length > 0 || (isSingleton(pod) && !isLostSingleton(pod, observed.isLost));
     const mustWait = replicaSet.spec.replicas === 1 && terminating.some(isExclusive);
     if (surplus < 0 && !mustWait)
       actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
-    if (surplus > 0) {
-      const toDelete = rankForDeletion(active, observed.related).slice(0, Math.min(surplus, MAX_CHANGES_PER_RECONCILE));
+    if (surplus > 0 || leaving.length > 0) {
+      const toDelete = unneededPods(observed, active, leaving, now).slice(0, MAX_CHANGES_PER_RECONCILE);
       actions.push(...toDelete.map((pod) => ({ type: "delete" as const, pod })));
     }
   }
-  const { status, requeueAfterMs } = statusOf(replicaSet, active, observed.isLost, now);
+  const { status, requeueAfterMs: availableInMs } = statusOf(replicaSet, active, observed.isLost, now);
+  const requeueAfterMs = Math.min(availableInMs ?? Infinity, ...leaving.map((pod) => msWhileLeaving(pod, now)));
   return {
     actions,
     status: { ...status, terminatingReplicas: terminating.length },
-    ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }),
+    ...(requeueAfterMs === Infinity ? {} : { requeueAfterMs }),
   };
+}
+
+/** Returns the surplus pods, and the leaving pods that no longer stand in for a replica that does not serve yet. */
+function unneededPods(
+  { isLost, related, replicaSet }: ReplicaSetObserved,
+  active: readonly Pod[],
+  leaving: readonly Pod[],
+  now: number,
+): Pod[] {
+  const { minReadySeconds = 0, replicas = 1 } = replicaSet.spec;
+  const serves = (pod: Pod): boolean =>
+    isListening(pod) && !isLost(pod.spec.nodeName ?? "") && msUntilAvailable(pod, minReadySeconds, now) === 0;
+  const ranked = rankForDeletion(active, related);
+  // After a mark has expired, Kubernetes' order could keep a replacement that is ready but does not serve.
+  if (active.some(({ metadata }) => metadata.annotations?.[LEAVING] !== undefined))
+    ranked.sort((a, b) => Number(serves(a)) - Number(serves(b)));
+  const staying = ranked.filter((pod) => !leaving.includes(pod));
+  const lacking = Math.max(0, replicas - staying.filter(serves).length);
+  const allBut = (count: number, pods: readonly Pod[]): Pod[] => pods.slice(0, Math.max(0, pods.length - count));
+  const rankedLeaving = ranked.filter((pod) => leaving.includes(pod));
+  return [...allBut(replicas, staying), ...allBut(lacking, rankedLeaving)];
 }
 
 /** Returns the status with the ReplicaFailure condition, which reports failed creations and deletions. */

@@ -1,0 +1,96 @@
+/** Planned moves of the pods of compose services, with the real apiserver, scheduler and controllers. */
+import { DEPLOYMENTS, type KubeObject, NODES, PODS, type Pod, WARM_UP_SECONDS, isPodReady } from "@trireme/api";
+import { createPrng, sleepOn } from "@trireme/base";
+import { setUnschedulable } from "@trireme/controller";
+import { silentLogger } from "@trireme/telemetry";
+import { describe, expect, it } from "vitest";
+import { SimulatedCluster } from "./cluster.ts";
+import { RELIABLE_NETWORK } from "./network.ts";
+import { VirtualTime } from "./virtual-time.ts";
+
+function service(name: string, replicas: number, spec = {}): KubeObject {
+  const metadata = { labels: { name }, annotations: { [WARM_UP_SECONDS]: "6" } };
+  const template = { metadata, spec: { containers: [{ name, image: "app:1" }] } };
+  return {
+    metadata: { name },
+    spec: { replicas, minReadySeconds: 6, selector: { matchLabels: { name } }, template, ...spec },
+  } as KubeObject;
+}
+
+/** Starts the services on the node a, beside the cordoned nodes b and c. No pod becomes ready on `brokenNode`. */
+async function startCluster(services: KubeObject[], brokenNode?: string) {
+  const time = new VirtualTime(Date.parse("2026-01-01T00:00:00Z"));
+  const model = ({ spec }: Pod) => ({
+    startMs: spec.nodeName === brokenNode ? Infinity : 7000,
+    runMs: Infinity,
+    stopMs: 1000,
+  });
+  const options = { time, model, objects: [], relayed: [], network: RELIABLE_NETWORK, log: silentLogger };
+  const cluster = await time.run(SimulatedCluster.create({ ...options, prng: createPrng(1) }));
+  const wait = (seconds: number) => time.run(sleepOn(time, seconds * 1000));
+  const status = {
+    allocatable: { cpu: "1", memory: "1Gi", pods: "9" },
+    conditions: [{ type: "Ready", status: "True" }],
+  };
+  const join = (name: string, unschedulable = false) =>
+    time.run(
+      cluster.client.resource(NODES).create({ metadata: { name }, spec: { unschedulable }, status } as KubeObject),
+    );
+  for (const name of ["a", "b", "c"]) await join(name, name !== "a");
+  cluster.start("scheduler");
+  const leader = cluster.start("controllers");
+  for (const one of services) await time.run(cluster.client.resource(DEPLOYMENTS, "default").create(one));
+  await wait(20);
+  const active = (): Pod[] => cluster.api.objects(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
+  const seen = { created: 0, fewestReady: Infinity, most: 0 };
+  cluster.api.onChange(PODS, ({ before }) => {
+    if (before === undefined) seen.created += 1;
+    seen.fewestReady = Math.min(seen.fewestReady, active().filter(isPodReady).length);
+    seen.most = Math.max(seen.most, active().length);
+  });
+  const nodesOf = (name: string): string =>
+    active()
+      .flatMap(({ metadata, spec }) => (metadata.labels?.["name"] === name ? (spec.nodeName ?? "?") : []))
+      .toSorted()
+      .join("");
+  const uncordon = (node: string) => time.run(setUnschedulable(cluster.client, node, false));
+  return { cluster, join, leader, nodesOf, seen, time, uncordon, wait };
+}
+
+describe("spreading", { timeout: 120_000 }, () => {
+  it("replaces one pod at a time, a minute after an uncordon, and the new pod first", async () => {
+    const { nodesOf, seen, uncordon, wait } = await startCluster([service("web", 3), service("api", 2)]);
+    await uncordon("b");
+    await uncordon("c");
+    await wait(59);
+    expect(seen.created).toBe(0);
+    await wait(90);
+    expect(nodesOf("web")).toBe("abc");
+    expect(nodesOf("api")).toMatch(/^a[bc]$/);
+    expect(seen).toEqual({ created: 3, fewestReady: 5, most: 6 });
+  });
+
+  it("moves a replica to a node that has joined", async () => {
+    const { join, nodesOf, wait } = await startCluster([service("web", 2)]);
+    await join("d");
+    await wait(90);
+    expect(nodesOf("web")).toBe("ad");
+  });
+
+  it("keeps the old pod if the new one never becomes ready, and does not try again", async () => {
+    const { nodesOf, seen, uncordon, wait } = await startCluster([service("web", 2)], "b");
+    await uncordon("b");
+    await wait(700);
+    expect(nodesOf("web")).toBe("aa");
+    expect(seen).toEqual({ created: 1, fewestReady: 2, most: 3 });
+  });
+
+  it("moves nothing when new controllers find replicas together, as after an upgrade", async () => {
+    const { cluster, leader, seen, uncordon, wait } = await startCluster([service("web", 2)]);
+    leader.isAlive = false;
+    await uncordon("b");
+    cluster.start("controllers", "upgraded");
+    await wait(120);
+    expect(seen.created).toBe(0);
+  });
+});
