@@ -1,5 +1,13 @@
 /** A pod that the cluster moves on purpose keeps serving until its replacement does. */
-import { LEAVING, type Pod, findCondition, formatTime, isPodReady } from "@trireme/api";
+import {
+  type Deployment,
+  type KubeObject,
+  LEAVING,
+  type Pod,
+  findCondition,
+  formatTime,
+  isPodReady,
+} from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import { PORTS_CLOSED } from "./balancing.ts";
 import { isComposeService } from "./compose/marker.ts";
@@ -8,6 +16,12 @@ import { unsavedPaths } from "./compose/unsaved-paths.ts";
 
 /** How long the mark {@link LEAVING} is valid. Covers an image pull and a slow start. */
 export const LEAVING_MS = 300_000;
+
+/** Whether a workload's strategy lets a new pod run beside the pod that it replaces. */
+export function startsFirst(workload: KubeObject): boolean {
+  const { type, rollingUpdate } = (workload as Deployment).spec.strategy ?? {};
+  return workload.kind === "Deployment" && type !== "Recreate" && rollingUpdate?.maxSurge !== 0;
+}
 
 /** Whether a pod of a compose service has no files to lose, and may run beside its replacement. */
 export function isMovable(pod: Pod): boolean {

@@ -1,19 +1,22 @@
 import {
+  DEPLOYMENTS,
   type KubeObject,
   type LabelSelector,
   NODES,
   type Node,
   PODS,
   type Pod,
+  REPLICASETS,
   controllerOf,
   formatLabelSelector,
+  isPodReady,
   isPodTerminal,
   keyOf,
   resourceForKind,
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { isComposeService, unsavedPaths } from "@trireme/contracts";
+import { isComposeService, isMovable, leavingPatch, startsFirst, unsavedPaths } from "@trireme/contracts";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {
@@ -49,6 +52,8 @@ const POLL_MS = 250;
 const BLOCKED_MS = 60_000;
 /** How long to wait for a controller or the scheduler. Covers a change of leader, and the first backoff of a Job. */
 const CONTROLLER_MS = 20_000;
+/** How long a pod stays for its replacement. Below `LEAVING_MS`, after which a late replacement would be deleted. */
+const START_MS = 180_000;
 
 /** Cordons or uncordons a node. Returns whether it changed. */
 export async function setUnschedulable(client: ApiClient, name: string, unschedulable: boolean): Promise<boolean> {
@@ -119,10 +124,11 @@ export async function drainNode(context: DrainContext, node: string, options: Dr
   const { pods, refusals } = await podsToDrain(client, node, options);
   if (refusals.length > 0) throw new TriremeError("BadRequest", refusals.join("\n"));
   const queue = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined);
+  const replaced = await startReplacements(context, queue, options);
   const blocked = new Set<Pod>();
   while (queue.length > 0) {
     const pod = queue.shift()!;
-    const siblings = await siblingsOf(client, pod);
+    const siblings = replaced.has(pod) ? [] : await siblingsOf(client, pod);
     const isEvicted = await poll(context, `the eviction of pod ${keyOf(pod)}`, BLOCKED_MS, async () => {
       const reason = await evict(client, pod, options);
       if (reason === undefined) return true;
@@ -141,6 +147,45 @@ export async function drainNode(context: DrainContext, node: string, options: Dr
     await waitUntilGone(context, pod, Infinity, options);
     report({ type: "evicted", pod });
   }
+}
+
+/**
+ * Marks the ready, stateless pods of compose services as leaving, and waits until their ReplicaSets have replaced and
+ * deleted them. Returns the marked pods. Those whose replacement has no node or is late still need an eviction.
+ */
+async function startReplacements(
+  context: DrainContext,
+  pods: readonly Pod[],
+  options: DrainOptions,
+): Promise<ReadonlySet<Pod>> {
+  const { client, now } = context;
+  const deadlines = new Map<Pod, number>();
+  for (const pod of pods.filter((one) => isMovable(one) && isPodReady(one))) {
+    const siblings = await siblingsOf(client, pod);
+    // The right to evict a pod does not include the right to change it.
+    if (!(await ignoring(["NotFound", "Conflict", "Forbidden"], markIfStartsFirst(context, pod)))) continue;
+    const deadline = now() + START_MS;
+    const replacement = await waitForReplacement(context, pod, siblings, options);
+    deadlines.set(pod, replacement !== undefined && !replacement.spec.nodeName ? now() : deadline);
+  }
+  for (const [pod, deadline] of deadlines) {
+    const { name, namespace, uid } = pod.metadata;
+    await poll(context, `the replacement of pod ${keyOf(pod)} to start`, deadline - now(), async () => {
+      const live = await ignoring("NotFound", client.resource<Pod>(PODS, namespace).get(name));
+      return live?.metadata.uid !== uid || live?.metadata.deletionTimestamp !== undefined;
+    });
+  }
+  return new Set(deadlines.keys());
+}
+
+/** Marks a pod as leaving if its Deployment permits a surge. Returns whether it did. */
+async function markIfStartsFirst({ client, now }: DrainContext, pod: Pod): Promise<boolean> {
+  const { name, namespace } = pod.metadata;
+  const owner = controllerOf(await client.resource<KubeObject>(REPLICASETS, namespace).get(controllerOf(pod)!.name));
+  const deployment = owner && (await client.resource<KubeObject>(DEPLOYMENTS, namespace).get(owner.name));
+  if (deployment === undefined || !startsFirst(deployment)) return false;
+  await client.resource(PODS, namespace).patch(name, { type: "merge", body: leavingPatch(pod, now()) });
+  return true;
 }
 
 /** Evicts a pod. Returns the reason if a budget forbids it. */
@@ -165,7 +210,7 @@ async function waitForReplacement(
   pod: Pod,
   before: readonly Pod[],
   options: DrainOptions,
-): Promise<void> {
+): Promise<Pod | undefined> {
   // A StatefulSet pod's replacement has the same name, so it is created only once this pod is gone.
   if (controllerOf(pod)?.kind === "StatefulSet") {
     await waitUntilGone(context, pod, Number(pod.spec.terminationGracePeriodSeconds ?? 0) * 1000, options);
@@ -173,12 +218,14 @@ async function waitForReplacement(
   const known = new Set(before.map(({ metadata }) => metadata.uid));
   const isDecided = ({ status }: Pod): boolean =>
     (status?.conditions ?? []).some(({ type, reason }) => type === "PodScheduled" && reason !== "SchedulingGated");
+  let replacement: Pod | undefined;
   await poll(context, `the replacement of pod ${keyOf(pod)}`, CONTROLLER_MS, async () => {
     const siblings = await siblingsOf(context.client, pod);
-    const replacement = siblings.find((one) => !known.has(one.metadata.uid) && isDecided(one));
+    replacement = siblings.find((one) => !known.has(one.metadata.uid) && isDecided(one));
     if (replacement !== undefined) context.report({ type: "replaced", pod, replacement });
     return replacement !== undefined;
   });
+  return replacement;
 }
 
 async function waitUntilGone(context: DrainContext, pod: Pod, withinMs: number, options: DrainOptions): Promise<void> {

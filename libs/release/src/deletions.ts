@@ -1,15 +1,14 @@
 /** What a release deletes, and when. */
-import {
-  type Deployment,
-  type Ingress,
-  type KubeObject,
-  type PodSpec,
-  type ProjectSpec,
-  type Service,
-  podSpecOf,
-} from "@trireme/api";
+import { type Ingress, type KubeObject, type PodSpec, type ProjectSpec, type Service, podSpecOf } from "@trireme/api";
 import { type Member, type ProjectVersion, isConverted, orphansOf, usedBy } from "@trireme/compose";
-import { INGRESS_BINDINGS, MOVE_STATE, VOLUME_ANNOTATIONS, hostsOf, restrictionsOf } from "@trireme/contracts";
+import {
+  INGRESS_BINDINGS,
+  MOVE_STATE,
+  VOLUME_ANNOTATIONS,
+  hostsOf,
+  restrictionsOf,
+  startsFirst,
+} from "@trireme/contracts";
 import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
 
 export const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
@@ -100,10 +99,7 @@ export function usesNode(pod: PodSpec | undefined): boolean {
   return pod?.hostNetwork === true || ports.some(({ hostPort }) => hostPort !== undefined);
 }
 
-export function startsFirst(workload: KubeObject): boolean {
-  const { type, rollingUpdate } = (workload as Deployment).spec.strategy ?? {};
-  return workload.kind === "Deployment" && type !== "Recreate" && rollingUpdate?.maxSurge !== 0;
-}
+export { startsFirst };
 
 /** Whether old pods of a Deployment serve until new ones are ready. An autoscaled one has no `replicas` in its file. */
 export function keepsOldPods(workload: KubeObject): boolean {

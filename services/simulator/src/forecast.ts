@@ -21,7 +21,7 @@ import {
   type WhatIf,
   podsToDrain,
 } from "@trireme/controller";
-import { fencedPodsOf, fencingPeriodOf } from "@trireme/contracts";
+import { fencedPodsOf, fencingPeriodOf, msWhileLeaving } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { SimulatedCluster } from "./cluster.ts";
 import { estimateFrom } from "./estimates.ts";
@@ -70,7 +70,8 @@ async function simulate(time: VirtualTime, { whatIf, objects, nowMs }: ForecastR
   change.run(whatIf).catch(time.fail);
   const hasSettled = (): boolean => {
     const quiet = history.seconds - Math.max(history.lastChangeSeconds, change.lastEventSeconds) - QUIET_SECONDS;
-    return quiet > 0 && cluster.agents.isIdle && quiet > longestWaitSeconds(cluster, lost);
+    if (quiet <= 0 || cluster.api.objects(PODS).some((pod) => msWhileLeaving(pod, time.now()) > 0)) return false;
+    return cluster.agents.isIdle && quiet > longestWaitSeconds(cluster, lost);
   };
   while (!hasSettled() && history.seconds < MAX_SECONDS) await sleepOn(time, 1000);
   return {

@@ -1,10 +1,20 @@
 /** Planned moves of the pods of compose services, with the real apiserver, scheduler and controllers. */
-import { DEPLOYMENTS, type KubeObject, NODES, PODS, type Pod, WARM_UP_SECONDS, isPodReady } from "@trireme/api";
+import {
+  DEPLOYMENTS,
+  type KubeObject,
+  NODES,
+  PODS,
+  type Pod,
+  RESOURCEQUOTAS,
+  WARM_UP_SECONDS,
+  isPodReady,
+} from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
-import { setUnschedulable } from "@trireme/controller";
+import { FORECAST_RESOURCES, setUnschedulable } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { SimulatedCluster } from "./cluster.ts";
+import { forecast } from "./forecast.ts";
 import { RELIABLE_NETWORK } from "./network.ts";
 import { VirtualTime } from "./virtual-time.ts";
 
@@ -92,5 +102,61 @@ describe("spreading", { timeout: 120_000 }, () => {
     cluster.start("controllers", "upgraded");
     await wait(120);
     expect(seen.created).toBe(0);
+  });
+});
+
+describe("a drain", { timeout: 120_000 }, () => {
+  type Started = Awaited<ReturnType<typeof startCluster>>;
+
+  /** Drains the node a, and returns the seconds that this took. */
+  async function drain({ cluster, time }: Started): Promise<number> {
+    const start = time.now();
+    await time.run(cluster.drain(["a"], {}, () => {}));
+    return (time.now() - start) / 1000;
+  }
+
+  function predict({ cluster, time }: Started) {
+    const objects = FORECAST_RESOURCES.flatMap((resource) => cluster.api.objects(resource));
+    return forecast({ whatIf: { type: "drain", nodes: ["a"], options: {} }, objects, nowMs: time.now() });
+  }
+
+  it("starts the replacements first, also of a single replica, and predicts that", async () => {
+    const started = await startCluster([service("web", 2), service("api", 1)]);
+    await started.uncordon("b");
+    const moves = [{ to: "b" }, { to: "b" }, { to: "b" }];
+    expect(await predict(started)).toMatchObject({ moves, unavailable: [], failures: [] });
+    expect(await drain(started)).toBeLessThan(20);
+    expect(started.nodesOf("web") + started.nodesOf("api")).toBe("bbb");
+    expect(started.seen).toEqual({ created: 3, fewestReady: 3, most: 6 });
+  });
+
+  it("never runs two pods of a service that stops first", async () => {
+    const started = await startCluster([service("web", 1, { strategy: { type: "Recreate" } })]);
+    await started.uncordon("b");
+    await drain(started);
+    expect(started.seen).toEqual({ created: 1, fewestReady: 0, most: 1 });
+  });
+
+  it("does not wait for a replacement that no node can take", async () => {
+    const started = await startCluster([service("web", 1)]);
+    expect(await drain(started)).toBeLessThan(5);
+    expect(started.nodesOf("web")).toBe("?");
+  });
+
+  it("evicts a pod after three minutes if its replacement is late", async () => {
+    const started = await startCluster([service("web", 1)], "b");
+    await started.uncordon("b");
+    expect(await drain(started)).toBeCloseTo(180, -1);
+    expect(started.nodesOf("web")).toBe("b");
+    expect(started.seen.created).toBe(1);
+  });
+
+  it("is predicted to complete if a quota rejects the replacement", async () => {
+    const started = await startCluster([service("web", 1)]);
+    const quota = { metadata: { name: "one" }, spec: { hard: { pods: "1" } } };
+    await started.time.run(started.cluster.client.resource(RESOURCEQUOTAS, "default").create(quota));
+    await started.uncordon("b");
+    await started.wait(5);
+    expect(await predict(started)).toMatchObject({ moves: [{ from: "a", to: "b" }], failures: [] });
   });
 });

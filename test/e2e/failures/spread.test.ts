@@ -1,6 +1,7 @@
 /**
  * Goal: the cluster moves stateless pods without a failed request. Method: a dedicated cluster of three machines runs
- * services that need three seconds to listen. They receive requests while a lost machine returns.
+ * services that need three seconds to listen. They receive requests while a lost machine returns, and
+ * during a drain.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +14,7 @@ import { BUSYBOX_RATES, expectNoneFailed, startLoad, sumOf } from "../load.ts";
 import { within } from "../process.ts";
 
 const TIMEOUT = { timeout: 600_000 };
-const PORTS = { web: 8_641 };
+const PORTS = { web: 8_641, api: 8_642 };
 const cwd = mkdtempSync(join(tmpdir(), "trireme-spread-"));
 const tri = ownCluster("spread", { cwd });
 let address = "";
@@ -43,7 +44,7 @@ async function withoutFailure(port: number, work: () => Promise<unknown>): Promi
 
 beforeAll(async () => {
   await tri("up --small --servers 3");
-  const services = { web: site(PORTS.web, 3) };
+  const services = { web: site(PORTS.web, 3), api: site(PORTS.api, 1) };
   writeFileSync(join(cwd, "compose.yaml"), JSON.stringify({ name: "shop", services }));
   await tri("apply");
   const { status }: Node = JSON.parse(await tri("get node server1 -o json"));
@@ -68,4 +69,14 @@ it("moves a replica back to a machine that has returned", TIMEOUT, async () => {
     }),
   );
   expect(await tri("events -n shop")).toMatch(/Spreading.*on server[12], since server3 has fewer replicas/);
+});
+
+it("drains the machine of a service's only replica", TIMEOUT, async () => {
+  const [node] = await nodesOf("api");
+  await withoutFailure(PORTS.api, async () => {
+    const output = await tri(`node drain ${node}`);
+    expect(output).toMatch(/^pod\/api-\S+ replaced by api-\S+ on server\d$/m);
+    expect(output).not.toContain("DOWN FOR");
+  });
+  expect(await nodesOf("api")).toEqual([expect.not.stringContaining(node!)]);
 });
