@@ -1,4 +1,4 @@
-import { type Alert, JOB_DEFINITION, type Pod } from "@trireme/api";
+import { type Alert, JOB_DEFINITION, type Pod, SERVE_UNREADY } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import {
   BACKING_OFF,
@@ -144,6 +144,31 @@ describe("pods", () => {
   it("neither a restart nor a release excuses a node for long", () => {
     expect(new World().run(170, { restartedAt: START, nodes: LOST }).begun).toEqual(["application/blog"]);
     expect(new World().run(15, { project: project("Verifying"), nodes: LOST }).begun).toEqual(["application/blog"]);
+  });
+});
+
+describe("a database that fails its healthcheck", () => {
+  const withheld = pod("db", "node1", { ready: false, state: { running: { startedAt: at(-60) } } }, 0);
+  const served = { ...withheld, metadata: { ...withheld.metadata, annotations: { [SERVE_UNREADY]: "true" } } };
+
+  it("degrades a site that answers, also for a new leader, and takes it down once it fails", () => {
+    const world = new World().run(60, { pods: [WEB, served] });
+    const { report } = world;
+    expect(report.alerts).toMatchObject([
+      { type: "ApplicationDegraded", reason: expect.stringMatching(/^its database/) },
+    ]);
+    expect(world.changeLeader().run(5, { routes: [route([])] }).report).toEqual(report);
+    expect(world.run(1, { routes: [route([500])] }).state).toMatch(/^Down: its database/);
+    expect(world.run(1, { routes: [route([200])] }).state).toMatch(/^Degraded: its database/);
+  });
+
+  it.each([
+    ["all visitors get errors", { routes: [visited(6, 6)] }],
+    ["no site shows that it works", { routes: [] }],
+    ["it receives no traffic", { pods: [WEB, withheld] }],
+    ["its node is lost", { nodes: LOST }],
+  ])("is an outage if %s", (_, change) => {
+    expect(new World().run(15, { pods: [WEB, served], ...change }).state).toMatch(/^Down: its database/);
   });
 });
 

@@ -18,7 +18,8 @@ import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause, suspectOf } from "./release.ts";
 import { symptomOf } from "./routes.ts";
-import { type Service, dependenciesOf, indexed, isDatabase, serves } from "./service.ts";
+import { type Service, dependenciesOf, indexed, isDatabase, isOnlyUnhealthy, serves } from "./service.ts";
+import { GRADE } from "./site.ts";
 import { quoted } from "./text.ts";
 import { isProblem } from "./verdict.ts";
 
@@ -234,8 +235,10 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
   });
   const essential = essentialOf(services, fronts);
   const lasting = active.filter(({ desired }) => desired > 0);
+  // The healthcheck of a database may itself be wrong, so the responses of the sites decide.
+  const mayServe = (one: Service): boolean => isDatabase(one) && isOnlyUnhealthy(one) && isAnswering(context, fronts);
   const isOut = (state: HealthState): boolean =>
-    active.some((one) => one.state === state && essential.has(one)) ||
+    active.some((one) => one.state === state && essential.has(one) && !mayServe(one)) ||
     (lasting.some((one) => one.state === state) && lasting.every(({ ready }) => ready === 0));
   const root = rootOf(active, essential);
   const byRoot = (state: HealthState): Assessment => {
@@ -272,6 +275,15 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
     return kept(context, name);
   if (root) return byRoot("Degraded");
   return { state: active.some(({ state }) => state === "Starting") ? "Starting" : "Healthy" };
+}
+
+/** Whether a site has answered its last check. Until a new leader has responses, the previous report applies. */
+function isAnswering({ previous }: ApplicationContext, fronts: readonly { readonly route: Route }[]): boolean {
+  return fronts
+    .flatMap(({ route }) => route.probes)
+    .some(({ visits }) =>
+      visits.length === 0 ? previous?.state === "Degraded" : visits.some(({ grade }) => grade === GRADE.answer),
+    );
 }
 
 function failedRun({ name, workload }: Service): Explanation {

@@ -15,9 +15,10 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
-import { type Shortfall, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
+import { type Shortfall, classifyPod, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
 import {
   DEPENDS_ON,
+  SERVE_UNREADY,
   isDatabaseImage,
   isMember,
   isPrimary,
@@ -142,6 +143,12 @@ export function isDatabase({ workload: { object } }: Pick<Service, "workload">):
   const containers = podSpecOf(object)?.containers ?? [];
   if (hasStandbys(object)) return true;
   return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
+}
+
+/** Whether the failing pod of a service runs and still receives its traffic, and only fails its healthcheck. */
+export function isOnlyUnhealthy({ culprit, lostNode, shortfall }: Service): boolean {
+  if (culprit === undefined || lostNode !== undefined || shortfall?.isDown) return false;
+  return culprit.metadata.annotations?.[SERVE_UNREADY] === "true" && classifyPod(culprit).reason === "Unhealthy";
 }
 
 function templateOf({ workload: { object } }: Service) {

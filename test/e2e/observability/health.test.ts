@@ -1,6 +1,6 @@
 /**
- * Goal: planned interruptions raise no alert, a dead node without backups has a fix, and only the controller writes
- * reports. Method: a site with a database. faults.test.ts has the other faults.
+ * Goal: planned interruptions raise no alert, the verdict is what a visitor gets, a dead node without backups has a fix,
+ * and only the controller writes reports. Method: a site with a database. faults.test.ts has the other faults.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,6 +8,7 @@ import { join } from "node:path";
 import type { Alert, HealthReport } from "@trireme/api";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import { fetchText } from "../http.ts";
 import { eventually, within } from "../process.ts";
 
 const NS = "health";
@@ -20,9 +21,10 @@ function apply(version: number) {
     stop_grace_period: "1s",
     environment: { version },
   };
-  const serve = "exec httpd -f -p 8080 -h /tmp";
+  const serve = "echo page >/tmp/index.html; exec httpd -f -p 8080 -h /tmp";
   const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"] };
-  const db = { entrypoint: ["sh", "-c", "exec sleep 9999"], volumes: ["data:/data"] };
+  const healthcheck = { test: "test ! -e /tmp/unhealthy", interval: "1s", retries: 3 };
+  const db = { entrypoint: ["sh", "-c", "exec sleep 9999"], volumes: ["data:/data"], healthcheck };
   const services = { web: { ...common, ...web }, db: { ...common, ...db } };
   const file = { name: NS, services, volumes: { data: {} } };
   writeFileSync(join(dir, "compose.yaml"), JSON.stringify(file));
@@ -72,6 +74,15 @@ it("a good release of the database, a stop and a start raise no alert", async ()
   expect(await alerts()).toEqual([]);
   await recovered();
 }, 180_000);
+
+it("a database that fails its healthcheck only degrades a site that answers", async () => {
+  await kubectl("exec", "-n", NS, "db-0", "--", "touch", "/tmp/unhealthy");
+  expect((await onlyAlert("ApplicationDegraded")).reason).toMatch(/^its database/);
+  expect(await fetchText("http://127.0.0.1:18431/")).toContain("page");
+  expect(await triOk("status")).toContain(`${NS} is degraded`);
+  await kubectl("exec", "-n", NS, "db-0", "--", "rm", "/tmp/unhealthy");
+  await recovered();
+}, 240_000);
 
 it("a dead node without backups is the one cause of the site's outage", async () => {
   const { nodeName: node } = (await getJson("pod", "db-0", "-n", NS)).spec;
