@@ -17,7 +17,7 @@ import { autoscalerFindings } from "./overload/autoscaler.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause, suspectOf } from "./release.ts";
-import { symptomOf } from "./routes.ts";
+import { proxyFaultOf, symptomOf } from "./routes.ts";
 import { type Service, dependenciesOf, indexed, isDatabase, isOnlyUnhealthy, serves } from "./service.ts";
 import { GRADE } from "./site.ts";
 import { quoted } from "./text.ts";
@@ -59,7 +59,7 @@ export function assessApplication(context: ApplicationContext, name: string, ser
   const ofPods = withProbation(context, name, excused(checked, name, services));
   const fault =
     ofPods.state === "Healthy" && (secondServerOf(context, services) ?? routeFaultOf(context, name, services));
-  const judged = fault || ofPods;
+  const judged = withProxyFault(context, services, fault || ofPods);
   const assessed = withOverload(context, withFullBudget(context, withMachineFault(context, services, judged)));
   const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
@@ -172,6 +172,16 @@ function routeFaultOf(context: ApplicationContext, name: string, services: reado
     fix: target ? sh`tri events --types warning -p ${namespace}` : sh`tri why ${fault.object} -n ${namespace}`,
     isQuiet: fault.ordered !== undefined,
   };
+}
+
+/** The check of a site bypasses the ingress proxy, and a proxy that fails counts no requests. */
+function withProxyFault(context: Context, services: readonly Service[], assessed: Assessment): Assessment {
+  const faults = context.routes.flatMap((route) => {
+    const fault = proxyFaultOf(context, route);
+    const service = fault && services.find((one) => serves(one, route));
+    return service ? { ...fault, service } : [];
+  });
+  return [assessed, ...faults].toSorted((a, b) => urgencyOf(b) - urgencyOf(a))[0]!;
 }
 
 /** Neither a restart nor a rollback starts the pods of a project whose volumes exceed its budget. */

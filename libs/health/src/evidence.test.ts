@@ -1,5 +1,6 @@
+import { EXCLUDED_FROM_LOAD_BALANCERS, type Node } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { World, node, pod, route } from "../testing/world.ts";
+import { World, deployment, node, pod, project, route } from "../testing/world.ts";
 import type { Evidence } from "./facts.ts";
 import type { MachineStatus } from "./monitor-protocol.ts";
 
@@ -118,6 +119,52 @@ describe("a starved machine", () => {
     const { alerts } = world.run(60, dead).report;
     expect(alerts).toMatchObject([{ summary: "node node1 is down" }, { id: "cpu/node1" }]);
     expect(alerts![0]).not.toHaveProperty("cause");
+  });
+});
+
+describe("an ingress proxy that does not respond", () => {
+  const SILENT = { status: { ...WELL, isProxySilent: true } };
+  const routes = [{ ...route([200]), ingresses: ["uid"] }];
+  const silentOn = (...names: string[]) =>
+    cluster().run(20, machines(Object.fromEntries(names.map((name) => [name, SILENT])))).report.alerts!;
+
+  it("raises no alert for a restart", () => {
+    const world = cluster().run(19, machines({ node1: SILENT }));
+    expect(world.run(60, machines({ node1: {} })).begun).toEqual([]);
+  });
+
+  it.each([
+    ["processes/node1", { down: ["ingress"] }],
+    ["cpu/node1", { isCpuStarved: true }],
+  ])("has the cause %s, and its fix", (cause, status) => {
+    const alerts = alertsOf({ node1: { status: { ...SILENT.status, ...status } } });
+    expect(alerts).toMatchObject([{ id: cause }, { id: "proxy/node1", cause, fix: alerts[0]!.fix }]);
+  });
+
+  it("degrades a site, and takes it down once no other proxy responds, also during a release", () => {
+    const world = new World().run(0, { routes, clusterAlerts: silentOn("node1") });
+    expect(world.state).toBe("Degraded: the ingress proxy of node1 does not respond");
+    expect(world.run(0, { clusterAlerts: silentOn("node1", "node2") }).state).toMatch(/^Down: the ingress proxy/);
+    expect(world.run(5, { project: project("Verifying") }).state).toMatch(/^Down/);
+    expect([world.run(10, { clusterAlerts: [] }).state, world.begun]).toEqual([
+      "Healthy",
+      ["application/blog<proxy/node1"],
+    ]);
+  });
+
+  const [, ready] = node("node1");
+  const conditions = [...ready.status!.conditions!, { type: "AddressHolder", status: "True" }];
+  const labels = { [EXCLUDED_FROM_LOAD_BALANCERS]: "" };
+  const asNode1 = (one: Node) => ({ nodes: new Map([["node1", one], node("node2")]) });
+
+  it.each([
+    ["its node holds the cluster's address", "Down", asNode1({ ...ready, status: { conditions } })],
+    ["its node receives no visitors", "Healthy", asNode1({ ...ready, metadata: { name: "node1", labels } })],
+    ["the site has only a published port", "Healthy", { routes: [route([200])] }],
+    ["the site is stopped", "Stopped", { workloads: [deployment("web", 0)], pods: [] }],
+  ])("if %s, the state is %s", (_, state, change) => {
+    const world = new World().run(30, { routes, clusterAlerts: silentOn("node1"), ...change });
+    expect(world.state.split(":")[0]).toBe(state);
   });
 });
 

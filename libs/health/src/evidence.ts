@@ -11,15 +11,16 @@ export const EVIDENCE_TYPES = [
   "ClockWrong",
   "ProcessFailing",
   "CpuStarved",
+  "ProxyFailing",
   "NetworkBroken",
   "MachineUnchecked",
 ];
 
 /**
  * A path must be broken for three rounds of pings. The monitor has already waited for a stalled disk. A dead node can
- * count as ready until its Lease expires, for example if it is the only one.
+ * count as ready until its Lease expires, for example if it is the only one. A proxy may take 15 s to start.
  */
-const DELAY_MS = { clock: 10_000, cpu: 10_000, process: 10_000, path: 12_000, silence: NODE_LEASE_MS };
+const DELAY_MS = { clock: 10_000, cpu: 10_000, process: 10_000, path: 12_000, proxy: 20_000, silence: NODE_LEASE_MS };
 
 /** From 30 s, machines reject the events on the bus. Certificates are backdated by 10 minutes. */
 const SKEWS = [
@@ -46,6 +47,7 @@ export function evidenceFindings(context: Context, { servers }: ClusterFacts): F
     ...responding.flatMap(([name, { status }]) =>
       status!.isCpuStarved ? { ...starvedCpu(name), delayMs: DELAY_MS.cpu } : [],
     ),
+    ...responding.flatMap(([name, { status }]) => (status!.isProxySilent ? proxyFinding(name, status!) : [])),
     ...pathFindings(context),
     ...machines.flatMap(([name, { isSilent }]) => (isSilent && isUp(name) ? uncheckedFinding(name) : [])),
   ];
@@ -92,6 +94,23 @@ export function starvedCpu(name: string): Omit<Alert, "since" | "cause"> {
     summary: `the CPU of ${name} is overloaded`,
     reason: "its processes wait for a core, and respond too late",
     fix: `run \`top\` on ${name}, and stop or limit the busiest programs, or add cores`,
+  };
+}
+
+function proxyFinding(name: string, status: MachineStatus): Finding {
+  const isFailing = [...status.down, ...status.restarting].includes("ingress");
+  const fault = isFailing ? statusFindings(name, status, true)[0] : status.isCpuStarved ? starvedCpu(name) : undefined;
+  // The workers of haproxy are in the process group of its master.
+  const restart = `to restart it, run \`kill -KILL -PID\` on ${name}, with the pid in run/ingress.pid of the data directory`;
+  return {
+    id: `proxy/${name}`,
+    type: "ProxyFailing",
+    severity: "Critical",
+    summary: `the ingress proxy of ${name} does not respond`,
+    reason: `requests for host names fail if they arrive at ${name}`,
+    fix: fault?.fix ?? restart,
+    cause: fault?.id,
+    delayMs: DELAY_MS.proxy,
   };
 }
 

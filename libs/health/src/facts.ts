@@ -116,6 +116,8 @@ export interface Route {
   readonly selector: Readonly<Record<string, string>>;
   /** Set if no pod or workload belongs to it: the application that is missing its endpoints. */
   readonly emptyIn?: string | undefined;
+  /** The UIDs of the Ingresses through which the ingress proxy leads to it. */
+  readonly ingresses?: readonly string[] | undefined;
   /** The requests through the ingress proxies within about 30 s. */
   readonly traffic?: { readonly requests: number; readonly errors: number; readonly latencyMs: number } | undefined;
   /** Those of the last 6 s. */

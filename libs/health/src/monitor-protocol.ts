@@ -18,6 +18,8 @@ export interface MachineStatus {
   /** Whether the pods' bridge is up. Only then does the gateway address of the pods respond to pings. */
   readonly hasPods: boolean;
   readonly isCpuStarved?: boolean;
+  /** Whether the ingress proxy should run, and has not responded to the last request. */
+  readonly isProxySilent?: boolean;
 }
 
 /** Requests a {@link MonitorResponse}. A repeated query sends no further pings. */

@@ -1,5 +1,8 @@
 /** What the responses of a route say about an application whose pods are ready. */
-import type { Context, Probed, Route } from "./facts.ts";
+import { isExcludedFromLoadBalancers, isNodeReady } from "@trireme/api";
+import { holderConditionOf } from "@trireme/contracts";
+import { faultOf } from "./evidence.ts";
+import type { Context, Explanation, Probed, Route } from "./facts.ts";
 import { GRADE } from "./site.ts";
 
 type Check = keyof typeof CONFIRM_MS;
@@ -12,6 +15,10 @@ export interface Symptom {
   readonly message: string;
   /** Whether requests get no response. Logs then show nothing, and a restart helps. */
   readonly isSilent?: boolean;
+}
+
+interface ProxyFault extends Explanation {
+  readonly state: "Down" | "Degraded";
 }
 
 export interface RouteContext extends Context {
@@ -78,6 +85,23 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
 function failsAll({ recent, traffic }: Route, wasDown: boolean): boolean {
   if (recent === undefined || recent.errors < recent.requests) return false;
   return (traffic?.errors ?? 0) >= MIN_REQUESTS && (recent.requests > 0 || wasDown);
+}
+
+/**
+ * Returns why the ingress proxy of a node does not serve a route. That is an outage if it applies to the holder of the
+ * cluster's address, or to all nodes that receive visitors.
+ */
+export function proxyFaultOf(context: Context, { ingresses = [] }: Route): ProxyFault | undefined {
+  if (ingresses.length === 0) return undefined;
+  const entries = [...context.nodes.values()].filter((one) => isNodeReady(one) && !isExcludedFromLoadBalancers(one));
+  const faults = entries.flatMap((node) => {
+    const alert = faultOf(context.clusterAlerts, node.metadata.name, ["ProxyFailing"]);
+    return alert ? { node, reason: alert.summary, fix: alert.fix, cause: alert.id } : [];
+  });
+  const ofHolder = faults.find(({ node }) => holderConditionOf(node)?.status === "True");
+  if (faults.length === 0) return undefined;
+  const { cause, fix, reason } = ofHolder ?? faults[0]!;
+  return { state: ofHolder || faults.length === entries.length ? "Down" : "Degraded", reason, fix, cause };
 }
 
 function probeSymptom({ isKnown }: RouteContext, route: Route, { path, required, visits }: Probed) {

@@ -2,16 +2,28 @@
  * Goal: planned interruptions raise no alert, the verdict is what a visitor gets, a dead node without backups has a fix,
  * and only the controller writes reports. Method: a site with a database. faults.test.ts has the other faults.
  */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Alert, HealthReport } from "@trireme/api";
+import { sleep } from "@trireme/base";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk, tryKubectl } from "../cluster.ts";
+import {
+  CLUSTER,
+  cachedStatus,
+  ensureCluster,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  tri,
+  triOk,
+  tryKubectl,
+} from "../cluster.ts";
 import { fetchText } from "../http.ts";
-import { eventually, within } from "../process.ts";
+import { eventually, run, within } from "../process.ts";
 
 const NS = "health";
+const HOST = "health.example.com";
 const dir = mkdtempSync(join(tmpdir(), "health-"));
 
 function apply(version: number) {
@@ -22,7 +34,7 @@ function apply(version: number) {
     environment: { version },
   };
   const serve = "echo page >/tmp/index.html; exec httpd -f -p 8080 -h /tmp";
-  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"] };
+  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"], "x-trireme": { host: HOST, port: 8080 } };
   const healthcheck = { test: "test ! -e /tmp/unhealthy", interval: "1s", retries: 3 };
   const db = { entrypoint: ["sh", "-c", "exec sleep 9999"], volumes: ["data:/data"], healthcheck };
   const services = { web: { ...common, ...web }, db: { ...common, ...db } };
@@ -50,6 +62,18 @@ function recovered(): Promise<void> {
     const { applications, alerts: left = [] } = await report();
     expect([applications?.map(({ state }) => state), left]).toEqual([["Healthy"], []]);
   });
+}
+
+/** Returns whether a visitor of the host name gets the page, for each node. */
+async function visits(): Promise<boolean[]> {
+  const visit = ({ address }: { address: string }) =>
+    run("curl", ["-fks", "-m", "3", "--noproxy", "*", "--resolve", `${HOST}:443:${address}`, `https://${HOST}/`]);
+  return (await Promise.all((await cachedStatus()).nodes.map(visit))).map(({ stdout }) => stdout === "page\n");
+}
+
+function signalProxy(node: string, signal: string): void {
+  const { pid } = JSON.parse(readFileSync(`/var/lib/trireme/${CLUSTER}/hosts/${node}/run/ingress.pid`, "utf8"));
+  process.kill(-pid, signal);
 }
 
 beforeAll(async () => {
@@ -83,6 +107,27 @@ it("a database that fails its healthcheck only degrades a site that answers", as
   await kubectl("exec", "-n", NS, "db-0", "--", "rm", "/tmp/unhealthy");
   await recovered();
 }, 240_000);
+
+it("a restart of the ingress proxies raises no alert, and a site is down while they hang", async () => {
+  const nodes = (await cachedStatus()).nodes.map(({ name }) => name);
+  const signalAll = (signal: string): void => nodes.forEach((node) => signalProxy(node, signal));
+  onTestFinished(() => signalAll("SIGCONT"));
+  signalAll("SIGKILL");
+  // Longer than the delay of the alert.
+  await sleep(35_000);
+  expect(await kubectl("get", "events", "-n", "kube-system")).not.toContain("ProxyFailing");
+  expect([await visits(), await alerts()]).toEqual([nodes.map(() => true), []]);
+
+  signalAll("SIGSTOP");
+  const alert = await onlyAlert("ApplicationDown");
+  expect(await visits()).toEqual(nodes.map(() => false));
+  const { code, stdout } = await tri(["status"]);
+  expect([code, stdout]).toEqual([1, expect.stringMatching(/is down since \S+ the ingress proxy of \S+ does not/)]);
+  expect(alert.fix).toMatch(/`kill -KILL -PID`.* run\/ingress.pid/);
+  signalAll("SIGKILL");
+  await recovered();
+  expect(await visits()).toEqual(nodes.map(() => true));
+}, 300_000);
 
 it("a dead node without backups is the one cause of the site's outage", async () => {
   const { nodeName: node } = (await getJson("pod", "db-0", "-n", NS)).spec;

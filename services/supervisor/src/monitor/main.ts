@@ -2,7 +2,7 @@
 import { createSocket } from "node:dgram";
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
-import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/api";
+import { INGRESS_PORTS, MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import {
   STANDALONE_PERIOD_MS,
   assert,
@@ -29,6 +29,7 @@ import {
 import { readSpec } from "../supervisor.ts";
 import { DiskProbe } from "./disks.ts";
 import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
+import { proxyResponds } from "./proxy.ts";
 import { Responder } from "./responder.ts";
 
 const INTERVAL_MS = { processes: 5_000, disks: 10_000 };
@@ -46,6 +47,7 @@ assert(file !== undefined && podCidr !== undefined, "the machine has joined a cl
 
 const disks = new DiskProbe(dir, clock);
 let histories: ProcessHistory[] = [];
+let isProxySilent = false;
 let servers = file.servers;
 let allowed = readAllowList(dir);
 // A new candidate for the virtual IP takes the address if the holder ignores its pings for a few seconds.
@@ -64,6 +66,11 @@ function sample(): void {
   histories = recordSamples(histories, samples, clock.monotonic());
 }
 
+async function checkProxy(): Promise<void> {
+  const isNeeded = histories.some(({ name }) => name === "ingress");
+  isProxySilent = isNeeded && !(await proxyResponds(address, INGRESS_PORTS.http));
+}
+
 const socket = createSocket({ type: "udp4", recvBufferSize: RECEIVE_BYTES });
 const responder = new Responder({
   status: () => ({
@@ -71,6 +78,7 @@ const responder = new Responder({
     ...failingProcesses(histories),
     hasPods: POD_BRIDGE in networkInterfaces(),
     isCpuStarved: isCpuStarved(),
+    isProxySilent,
   }),
   isServer: (from) => from === address || from.startsWith("127.") || servers.some((one) => one.address === from),
   isInPodNetwork: (peer) => ipv4Contains(podCidr, parseIpv4(peer)!),
@@ -90,7 +98,10 @@ socket.bind(MONITOR_PORT, onNode ? "0.0.0.0" : address);
 sample();
 void disks.probe();
 // The probe reports a disk that fails.
-setInterval(() => ignoringSync("EIO", sample), INTERVAL_MS.processes);
+setInterval(() => {
+  ignoringSync("EIO", sample);
+  void checkProxy();
+}, INTERVAL_MS.processes);
 // At the time of the store's periodic writes, so that they share a commit of the file system's journal.
 const untilProbe = (): number =>
   untilNextPeriod(clock, allowed.machines.every((one) => one === address) ? STANDALONE_PERIOD_MS : INTERVAL_MS.disks);

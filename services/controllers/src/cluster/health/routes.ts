@@ -1,6 +1,12 @@
 import { INGRESSES, type KubeObject, type Pod, SERVICES, type Service, isPodReady, podTemplateOf } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
-import { INGRESS_SERVICE, type IngressProblem, copyMarkOf, managedIngresses } from "@trireme/contracts";
+import {
+  INGRESS_SERVICE,
+  type IngressProblem,
+  backendServices,
+  copyMarkOf,
+  managedIngresses,
+} from "@trireme/contracts";
 import {
   type Evidence,
   type Load,
@@ -34,13 +40,15 @@ export function routesOf(sources: RouteSources, namespace: string, onChange: () 
     .flatMap((one) => podTemplateOf(one) ?? []);
   const hasPods = (site: Site): boolean =>
     [templates, pods].some((all) => all.some((one) => portOf(site, one) !== undefined));
+  const managed = managedIngresses(ingresses, caches.ingressClasses.list());
   const routes = [...Map.groupBy(sites, ({ service }) => service)].flatMap(([service, own]) => {
     const { metadata, spec } = own[0]!.backend ?? {};
     const { selector = {} } = spec ?? {};
     if (metadata === undefined || Object.keys(selector).length === 0) return [];
     const emptyIn = own.some(hasPods) ? undefined : (applicationNameOf(metadata) ?? service);
     const recent = usage.recentTraffic(namespace, service);
-    return { service, selector, emptyIn, recent, traffic: usage.traffic(namespace, service) };
+    const uids = managed.flatMap((one) => (backendServices(one).includes(service) ? one.metadata.uid! : []));
+    return { service, selector, emptyIn, ingresses: uids, recent, traffic: usage.traffic(namespace, service) };
   });
   const isProject = caches.projects.get(namespace, namespace) !== undefined;
   const probed = sites.filter(
