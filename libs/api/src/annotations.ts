@@ -471,6 +471,8 @@ export const NEWER_FOLDERS = annotation("trireme.dev/newer-folders", "Node", "no
 export const ORPHANED_FOLDERS = annotation("trireme.dev/orphaned-folders", "Node", "node", "list", UNRECORDED);
 /** The processes that run a second server on the folder of a database, each as `POD/VOLUME/PID/CONTAINER/OTHER_POD`. */
 export const SECOND_SERVERS = annotation("trireme.dev/second-servers", "Node", "node", "list", UNRECORDED);
+/** The UIDs of the Ingresses whose configuration the node's ingress proxy rejects. */
+export const REJECTED_INGRESSES = annotation("trireme.dev/rejected-ingresses", "Node", "node", "list", UNRECORDED);
 /** The revision at which the node compared its folders with their volumes, after a restore of the cluster's state. */
 export const FOLDERS_CHECKED = annotation("trireme.dev/folders-checked", "Node", "node", "integer", UNRECORDED);
 /** Set just before the agent restarts. The new agent removes it when it registers. */

@@ -1,4 +1,4 @@
-import { type Alert, JOB_DEFINITION, type Pod, SERVE_UNREADY } from "@trireme/api";
+import { type Alert, JOB_DEFINITION, type Pod, REJECTED_INGRESSES, SERVE_UNREADY } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import {
   BACKING_OFF,
@@ -240,6 +240,18 @@ describe("responses", () => {
     expect(world.run(30).changeLeader().run(1).state).toBe('Degraded: requests fail at ingress/web: "expired"');
     expect(world.report.alerts).toMatchObject([{ fix: "tri why ingress/web -n blog" }]);
     expect(world.run(60, { routeFaults: [{ ...fault, services: ["other"] }] }).state).toBe("Healthy");
+  });
+
+  it.each([
+    [["a", "a,b"], ["a"], "Down"],
+    [["a", ""], ["a"], "Degraded"],
+    [["a", "a"], ["a", "b"], "Degraded"],
+    [["b", "b"], ["a"], "Healthy"],
+  ])("if the nodes reject the Ingresses %j, a site behind %j is %s", (rejected, ingresses, state) => {
+    const nodes = new Map([node("node1"), node("node2")]);
+    for (const [index, { metadata }] of [...nodes.values()].entries())
+      metadata.annotations = { [REJECTED_INGRESSES]: rejected[index]! };
+    expect(new World().run(0, { nodes, routes: [{ ...route([200]), ingresses }] }).state.split(":")[0]).toBe(state);
   });
 
   it("a fault before the pods of a compose service names no kind", () => {

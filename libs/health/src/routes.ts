@@ -1,5 +1,5 @@
 /** What the responses of a route say about an application whose pods are ready. */
-import { isExcludedFromLoadBalancers, isNodeReady } from "@trireme/api";
+import { type Node, REJECTED_INGRESSES, isExcludedFromLoadBalancers, isNodeReady } from "@trireme/api";
 import { holderConditionOf } from "@trireme/contracts";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation, Probed, Route } from "./facts.ts";
@@ -94,14 +94,24 @@ function failsAll({ recent, traffic }: Route, wasDown: boolean): boolean {
 export function proxyFaultOf(context: Context, { ingresses = [] }: Route): ProxyFault | undefined {
   if (ingresses.length === 0) return undefined;
   const entries = [...context.nodes.values()].filter((one) => isNodeReady(one) && !isExcludedFromLoadBalancers(one));
-  const faults = entries.flatMap((node) => {
-    const alert = faultOf(context.clusterAlerts, node.metadata.name, ["ProxyFailing"]);
-    return alert ? { node, reason: alert.summary, fix: alert.fix, cause: alert.id } : [];
-  });
-  const ofHolder = faults.find(({ node }) => holderConditionOf(node)?.status === "True");
-  if (faults.length === 0) return undefined;
-  const { cause, fix, reason } = ofHolder ?? faults[0]!;
-  return { state: ofHolder || faults.length === entries.length ? "Down" : "Degraded", reason, fix, cause };
+  const faults = entries.map((node) => faultOn(context, node, ingresses));
+  const ofHolder = faults[entries.findIndex((node) => holderConditionOf(node)?.status === "True")];
+  if (ofHolder?.state === "Down") return ofHolder;
+  const first = faults.find(Boolean);
+  return first && { ...first, state: faults.every((one) => one?.state === "Down") ? "Down" : "Degraded" };
+}
+
+/** Returns the fault that the visitors of one node meet. */
+function faultOn({ clusterAlerts }: Context, { metadata }: Node, ingresses: readonly string[]): ProxyFault | undefined {
+  const alert = faultOf(clusterAlerts, metadata.name, ["ProxyFailing"]);
+  if (alert !== undefined) return { state: "Down", reason: alert.summary, fix: alert.fix, cause: alert.id };
+  const rejected = ingresses.filter((uid) => metadata.annotations?.[REJECTED_INGRESSES]?.includes(uid));
+  if (rejected.length === 0) return undefined;
+  return {
+    state: rejected.length === ingresses.length ? "Down" : "Degraded",
+    reason: `the ingress proxy of ${metadata.name} rejects the configuration of a host name`,
+    fix: `check its certificate and passwords; log/agent.log in the data directory of ${metadata.name} has the error`,
+  };
 }
 
 function probeSymptom({ isKnown }: RouteContext, route: Route, { path, required, visits }: Probed) {

@@ -34,6 +34,7 @@ const proxy = new IngressProxy({
   informers,
   network: () => ({ podCidrs: [], servers: [], nodes: [] }),
   onProxiedPorts: () => undefined,
+  onRejected: () => undefined,
   settings: { current: clusterSettings({}), onChange: () => undefined, synced: Promise.resolve() },
   watcher: {} as never,
   archive: { appendLogs: () => Promise.resolve() },

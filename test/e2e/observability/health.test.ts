@@ -20,10 +20,11 @@ import {
   tryKubectl,
 } from "../cluster.ts";
 import { fetchText } from "../http.ts";
-import { eventually, run, within } from "../process.ts";
+import { eventually, must, run, within } from "../process.ts";
 
 const NS = "health";
 const HOST = "health.example.com";
+const HOSTS = `/var/lib/trireme/${CLUSTER}/hosts`;
 const dir = mkdtempSync(join(tmpdir(), "health-"));
 
 function apply(version: number) {
@@ -72,7 +73,7 @@ async function visits(): Promise<boolean[]> {
 }
 
 function signalProxy(node: string, signal: string): void {
-  const { pid } = JSON.parse(readFileSync(`/var/lib/trireme/${CLUSTER}/hosts/${node}/run/ingress.pid`, "utf8"));
+  const { pid } = JSON.parse(readFileSync(`${HOSTS}/${node}/run/ingress.pid`, "utf8"));
   process.kill(-pid, signal);
 }
 
@@ -128,6 +129,22 @@ it("a restart of the ingress proxies raises no alert, and a site is down while t
   await recovered();
   expect(await visits()).toEqual(nodes.map(() => true));
 }, 300_000);
+
+it("a site is down while the proxies reject its certificate", async () => {
+  const create = (options: string) => must("openssl", `req -x509 -nodes ${options}`.split(" "), { cwd: dir });
+  await create("-subj /CN=ca -out ca.crt -keyout ca.key");
+  // Node loads a certificate that is signed with SHA-1, and haproxy does not.
+  await create(`-subj /CN=${HOST} -sha1 -CA ca.crt -CAkey ca.key -out tls.crt -keyout tls.key`);
+  await kubectl("create", "secret", "tls", `${HOST}-tls`, "-n", NS, `--cert=${dir}/tls.crt`, `--key=${dir}/tls.key`);
+  const { fix, reason } = await onlyAlert("ApplicationDown");
+  expect(reason).toMatch(/^the ingress proxy of \S+ rejects/);
+  await eventually("no visitor is served", async () => expect(await visits()).not.toContain(true));
+  expect((await tri(["status"])).code).toBe(1);
+  const [, file, node] = /(\S+) in the data directory of (\S+)/.exec(fix!)!;
+  expect(readFileSync(`${HOSTS}/${node}/${file}`, "utf8")).toContain("haproxy rejected ingresses");
+  await kubectl("delete", "secret", `${HOST}-tls`, "-n", NS);
+  await recovered();
+}, 240_000);
 
 it("a dead node without backups is the one cause of the site's outage", async () => {
   const { nodeName: node } = (await getJson("pod", "db-0", "-n", NS)).spec;

@@ -29,6 +29,7 @@ import { type NodeNetwork, apiTargets } from "./proxy/node-network.ts";
 import { ServiceProxy } from "./proxy.ts";
 import type { ConfigWatcher } from "../cluster/config-watch.ts";
 import { VirtualIp } from "./address/virtual-ip.ts";
+import { reportRejections } from "./ingress/rejections.ts";
 import { Announcer } from "./network/announcer.ts";
 import { HostSocketsWatcher, foreignPorts, freePorts } from "./network/host-sockets.ts";
 import { conflist, writeConflist } from "./network/pod-network.ts";
@@ -133,6 +134,10 @@ export class Network {
       informers,
       network: () => this.nodeNetwork(),
       onProxiedPorts: () => this.proxy.requestUpdate(),
+      onRejected: (uids) =>
+        void reportRejections(options.client, informers.nodes.get("", config.name), uids).catch((err: unknown) =>
+          log.warn("failed to report rejected ingresses", { err }),
+        ),
       settings,
       watcher,
       tls: options.tls,

@@ -20,6 +20,7 @@ import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
 import {
   ORPHANED_FOLDERS,
+  REJECTED_INGRESSES,
   SECOND_SERVERS,
   SETTINGS_CONFIGMAP,
   SET_ASIDE,
@@ -293,6 +294,7 @@ function isRelevant({ type, object, old }: Change<Node>): boolean {
     node.metadata.annotations?.[SET_ASIDE] ?? "",
     node.metadata.annotations?.[ORPHANED_FOLDERS] ?? "",
     node.metadata.annotations?.[SECOND_SERVERS] ?? "",
+    node.metadata.annotations?.[REJECTED_INGRESSES] ?? "",
     node.status?.conditions?.map(({ status, reason }) => `${status} ${reason}`) ?? [],
   ];
   return type !== "modified" || !jsonEqual(outline(object), outline(old!));

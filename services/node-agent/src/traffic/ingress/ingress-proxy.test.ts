@@ -72,8 +72,10 @@ it("keeps a rejection until the files of its namespace pass a check, and loads t
       stop: () => listeners.delete(namespace),
     };
   };
+  let rejected: readonly string[] = [];
   const proxy = new IngressProxy({
     dir,
+    onRejected: (uids: readonly string[]) => (rejected = uids),
     informers,
     watcher: { watch },
     network: () => ({ podCidrs: [], servers: [], nodes: [] }),
@@ -110,7 +112,9 @@ it("keeps a rejection until the files of its namespace pass a check, and loads t
   all.push(ingress("shop", "further"));
   setUser("bank", "bankuser3");
   expect(await update()).toEqual(["bankuser3"]);
+  expect(rejected).toEqual(["shop", "further"]);
   setUser("shop", "shopuser2");
   await update();
   expect(await update()).toEqual(["bankuser3", "shopuser2"]);
+  expect(rejected).toEqual([]);
 });

@@ -74,6 +74,8 @@ export interface IngressProxyOptions {
   readonly network: () => NodeNetwork;
   /** Called when {@link IngressProxy.proxiedPorts} has changed. */
   readonly onProxiedPorts: () => void;
+  /** Called after each update, with the UIDs of the Ingresses that haproxy rejects. */
+  readonly onRejected: (uids: readonly string[]) => void;
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly watcher: ConfigWatcher;
   readonly tls: { readonly ca: Buffer };
@@ -190,6 +192,7 @@ export class IngressProxy {
     try {
       await this.update();
       this.failures = 0;
+      this.options.onRejected([...this.rejected.values()].flatMap(({ uids }) => [...uids].map(String)));
     } catch (err) {
       this.options.log.error("failed to configure haproxy", { err });
       this.setProxiedPorts([]);
