@@ -27,7 +27,7 @@ const HOST = "health.example.com";
 const HOSTS = `/var/lib/trireme/${CLUSTER}/hosts`;
 const dir = mkdtempSync(join(tmpdir(), "health-"));
 
-function apply(version: number) {
+function apply(version: number, hasHost = true) {
   const common = {
     image: "trireme.local/hello:1",
     restart: "always",
@@ -35,10 +35,11 @@ function apply(version: number) {
     environment: { version },
   };
   const serve = "echo page >/tmp/index.html; exec httpd -f -p 8080 -h /tmp";
-  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"], "x-trireme": { host: HOST, port: 8080 } };
+  const web = { entrypoint: ["sh", "-c", serve], ports: ["18431:8080"], depends_on: ["db"] };
+  const route = hasHost && { "x-trireme": { host: HOST, port: 8080 } };
   const healthcheck = { test: "test ! -e /tmp/unhealthy", interval: "1s", retries: 3 };
   const db = { entrypoint: ["sh", "-c", "exec sleep 9999"], volumes: ["data:/data"], healthcheck };
-  const services = { web: { ...common, ...web }, db: { ...common, ...db } };
+  const services = { web: { ...common, ...web, ...route }, db: { ...common, ...db } };
   const file = { name: NS, services, volumes: { data: {} } };
   writeFileSync(join(dir, "compose.yaml"), JSON.stringify(file));
   return tri(["apply", "-f", join(dir, "compose.yaml")]);
@@ -145,6 +146,13 @@ it("a site is down while the proxies reject its certificate", async () => {
   await kubectl("delete", "secret", `${HOST}-tls`, "-n", NS);
   await recovered();
 }, 240_000);
+
+it("up and status say that requests to a published port are not counted", async () => {
+  const note = `failed requests to the published ports of ${NS}/web are not counted`;
+  expect(await triOk("status")).not.toContain(`${NS}/web`);
+  expect((await apply(2, false)).stderr).toContain(note);
+  expect(await triOk("status")).toContain(`${NS}/web`);
+}, 180_000);
 
 it("a dead node without backups is the one cause of the site's outage", async () => {
   const { nodeName: node } = (await getJson("pod", "db-0", "-n", NS)).spec;

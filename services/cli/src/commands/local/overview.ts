@@ -1,9 +1,10 @@
 /** The projects and the machines in the text of `tri status`. */
-import { HEALTHREPORTS, type HealthReport, INGRESSES, PODS, type Pod } from "@trireme/api";
+import { HEALTHREPORTS, type HealthReport, INGRESSES, PODS, type Pod, SERVICES } from "@trireme/api";
 import { verdictOf } from "@trireme/health";
 import { TRAFFIC_PATH, type TrafficHistory } from "@trireme/history";
 import type { Access } from "../../shared/access/access.ts";
 import { podUrls } from "../../kubectl/manifests/pod-urls.ts";
+import { uncountedPortsNote } from "../../kubectl/manifests/uncounted-ports.ts";
 import { getIfServed } from "../../kubectl/objects/get-if-served.ts";
 import { createScope, ignoreForbidden, listIn } from "../../kubectl/objects/scope.ts";
 import { formatTable } from "../../shared/table.ts";
@@ -26,9 +27,12 @@ export async function readProjects(client: Access["client"], namespace: string |
     { client, ca: undefined, namespace: "default" },
     { namespace, allNamespaces: namespace === undefined },
   );
+  const [ingresses = [], services = []] = await Promise.all(
+    [INGRESSES, SERVICES].map((resource) => ignoreForbidden(listIn(scope, resource))),
+  );
   const readTraffic = async (): Promise<TrafficHistory | undefined> => {
     // The query calls every node, and only Ingresses count requests.
-    if (!(await ignoreForbidden(listIn(scope, INGRESSES)))?.length) return undefined;
+    if (ingresses.length === 0) return undefined;
     return getIfServed<TrafficHistory>(client, TRAFFIC_PATH, { namespace, since: Date.now() - TRAFFIC_MS });
   };
   const [reports, pods, urlsOf, traffic] = await Promise.all([
@@ -39,7 +43,8 @@ export async function readProjects(client: Access["client"], namespace: string |
   ]);
   const byProject = Map.groupBy(pods, ({ metadata }) => metadata.namespace);
   const projects = formatProjects(reports, (name) => (byProject.get(name) ?? []).flatMap(urlsOf), traffic?.series);
-  return [projects, formatCertificates(reports)].filter(Boolean).join("\n");
+  const note = uncountedPortsNote([...ingresses, ...services]);
+  return [projects + (note ? `${note}\n` : ""), formatCertificates(reports)].filter(Boolean).join("\n");
 }
 
 /** Returns a table of the host names, or "" if none has or awaits a certificate, as on a local cluster. */

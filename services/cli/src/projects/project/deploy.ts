@@ -41,6 +41,7 @@ import {
 import { certificateNote, storedCertificateWarnings } from "../../kubectl/manifests/certificates.ts";
 import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../../kubectl/manifests/resolve.ts";
+import { uncountedPortsNote } from "../../kubectl/manifests/uncounted-ports.ts";
 import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
 import { printLine, printNote, printable } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode, timed } from "../../shared/progress.ts";
@@ -213,8 +214,10 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
     urlsOf: urls.of,
     outcome: "the objects are applied",
   });
-  printUrls(await urls.confirmed(), live, urls.of);
   const objects = live.map(({ object }) => object);
+  const uncounted = uncountedPortsNote(objects);
+  if (uncounted !== undefined) progress.note(uncounted);
+  printUrls(await urls.confirmed(), live, urls.of);
   const withData = live.filter(({ resource }) => ["PersistentVolumeClaim", "StatefulSet"].includes(resource.kind));
   const namespaces = withData.map(({ object }) => object.metadata.namespace);
   const notes = await Promise.all([
