@@ -77,6 +77,7 @@ export const IN_ROTATION = {
     "examples/operator",
     "examples/orders",
     "examples/shop",
+    "failures/broken-link",
     "failures/full-store",
     "failures/images",
     "failures/silence",

@@ -60,6 +60,7 @@ test/e2e/examples/operator.test.ts: unmeasured
 test/e2e/examples/orders.test.ts: unmeasured
 test/e2e/examples/shop.test.ts: unmeasured
 test/e2e/examples/uploads.test.ts: 240
+test/e2e/failures/broken-link.test.ts: unmeasured
 test/e2e/failures/fencing.test.ts: 122
 test/e2e/failures/full-store.test.ts: unmeasured
 test/e2e/failures/healing.test.ts: 68

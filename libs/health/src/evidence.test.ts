@@ -38,6 +38,11 @@ describe("alerts", () => {
     expect(cluster().run(40, { ...silent, nodes: LOST }).begun).toEqual(["node/node1"]);
   });
 
+  it("give a silent monitor behind a broken path that cause", () => {
+    const cut = machines({ node1: { status: undefined, isSilent: true }, node2: { brokenPaths: ["node1"] } });
+    expect(cluster().run(40, cut).begun).toEqual(["network/node1/node2", "monitor/node1<network/node1/node2"]);
+  });
+
   it("do not say that a dead machine runs while its node has the grace of a Lease", () => {
     const silent = machines({ node1: { status: undefined, isSilent: true, arePodsReachable: false } });
     expect(cluster().run(39, silent).begun).toEqual([]);

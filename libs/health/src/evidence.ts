@@ -41,6 +41,7 @@ export function evidenceFindings(context: Context, { servers }: ClusterFacts): F
   const isUp = (name: string): boolean =>
     !isLost(context, name) || servers.some(({ conditions, hostname }) => hostname === name && conditions?.ready);
   const responding = machines.filter(([, { status }]) => status !== undefined);
+  const paths = pathFindings(context);
   return [
     ...responding.flatMap(([name, { status }]) => statusFindings(name, status!, context.nodes.has(name))),
     ...clockFindings(responding),
@@ -48,8 +49,8 @@ export function evidenceFindings(context: Context, { servers }: ClusterFacts): F
       status!.isCpuStarved ? { ...starvedCpu(name), delayMs: DELAY_MS.cpu } : [],
     ),
     ...responding.flatMap(([name, { status }]) => (status!.isProxySilent ? proxyFinding(name, status!) : [])),
-    ...pathFindings(context),
-    ...machines.flatMap(([name, { isSilent }]) => (isSilent && isUp(name) ? uncheckedFinding(name) : [])),
+    ...paths,
+    ...machines.flatMap(([name, { isSilent }]) => (isSilent && isUp(name) ? uncheckedFinding(name, paths) : [])),
   ];
 }
 
@@ -175,7 +176,7 @@ function pathFindings({ evidence, raised, timers }: Context): Finding[] {
   return findings;
 }
 
-function uncheckedFinding(name: string): Finding {
+function uncheckedFinding(name: string, paths: readonly Finding[]): Finding {
   return {
     id: `monitor/${name}`,
     type: "MachineUnchecked",
@@ -183,6 +184,7 @@ function uncheckedFinding(name: string): Finding {
     summary: `the health of ${name} is unknown`,
     reason: "it runs, but its monitor no longer responds to the leading server",
     fix: `run \`tri doctor\` on ${name}, and check its network to the servers`,
+    cause: faultOf(paths, name, ["NetworkBroken"])?.id,
     delayMs: DELAY_MS.silence,
   };
 }

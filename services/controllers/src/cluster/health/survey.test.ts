@@ -72,6 +72,19 @@ it("blames no path for a machine that is dead, paused or without a monitor", () 
   expect(new Cluster(3).run(9, dead).get("n1")).toMatchObject({ isSilent: false, status: undefined });
 });
 
+it.each(["n0", "n2"])("finds a broken path between the controller's machine %s and another", (leader) => {
+  const cut = { silent: ["n1"], pongs: between(`${leader} n1`, 0) };
+  const cluster = new Cluster(3);
+  cluster.run(3);
+  cluster.run(1, cut);
+  for (let round = 0; round < 9; round++) expect(cluster.broken(1, cut)).toEqual([`${leader} n1`]);
+  expect(cluster.broken(2)).toEqual([]);
+  // A new leader has never had a response of that machine.
+  const next = new Cluster(3);
+  expect(next.broken(2, cut)).toEqual([`${leader} n1`]);
+  expect(next.broken(4, { silent: ["n1"], pongs: (_, to) => (to === "n1" ? 0 : PINGS.count) })).toEqual([]);
+});
+
 it("finds the pods of a node that has only lost the servers", () => {
   expect(new Cluster(2).run(9, { silent: ["n1"], unready: ["n1"] }).get("n1")!.arePodsReachable).toBe(true);
 });

@@ -28,6 +28,10 @@ interface Round {
   readonly peers: readonly string[];
   readonly sentAt: Instant;
   response?: MonitorResponse;
+  /** Whether another node has received all pongs of this machine. */
+  hasAnswered?: boolean;
+  /** The nodes that have lost pings to this machine, until the round shows that it was responsive. */
+  readonly lostBy: Entry[];
 }
 
 interface Entry {
@@ -55,20 +59,20 @@ export class Survey {
       return Object.assign(entry, { machine });
     });
     this.entries = new Map(entries.map((entry) => [entry.machine.name, entry]));
-    const isUsable = (entry: Entry): boolean => !!entry.machine.node?.isReady && isFresh(entry, now.monotonic);
-    // Pings show whether the pods of a node still run after it has lost the servers.
-    const targets = entries.filter((entry) =>
-      isFresh(entry, now.monotonic) ? entry.latest!.status.hasPods : entry.machine.node?.isReady === false,
-    );
+    const isUsable = (entry: Entry): boolean =>
+      !!entry.machine.node?.isReady && (isFresh(entry, now.monotonic) || isReached(entry, now.monotonic));
+    // Pings show whether the pods of a node still run after it has lost this server, or all of them.
+    const targets = entries.filter((entry) => !isFresh(entry, now.monotonic) || entry.latest!.status.hasPods);
     const names = targets.flatMap(({ machine }) => (machine.node ? machine.name : []));
     const usable = new Set(targets.filter(isUsable).map(({ machine }) => machine.name));
     for (const [index, entry] of entries.entries()) {
-      for (const peer of entry.broken) if (!isUsable(entry) || !usable.has(peer)) entry.broken.delete(peer);
+      const isReporting = isUsable(entry) && isFresh(entry, now.monotonic);
+      for (const peer of entry.broken) if (!isReporting || !usable.has(peer)) entry.broken.delete(peer);
       const peers = entry.machine.node?.isReady ? peersOf(entry, names, index + this.rounds * PINGS.peers) : [];
       const gateways = peers.map((name) => this.entries.get(name)!.machine.node!.gateway);
       const query = { type: "query", id: newId(), peers: gateways, previous: entry.current?.query.id } as const;
       entry.previous = entry.current;
-      entry.current = { query, peers, sentAt: now };
+      entry.current = { query, peers, sentAt: now, lostBy: [] };
     }
     this.byId = new Map(entries.map((entry) => [entry.current!.query.id, entry]));
     this.room = entries.reduce((room, { broken }) => room - broken.size, MAX_BROKEN);
@@ -101,7 +105,7 @@ export class Survey {
       Array.from(this.entries, ([name, entry]): [string, Evidence] => {
         const { status, offsetMs = 0 } = (isFresh(entry, now) ? entry.latest : undefined) ?? {};
         const isSilent = status === undefined && entry.latest !== undefined;
-        const arePodsReachable = status?.hasPods ?? now - entry.reachedAt < EXPIRY_MS;
+        const arePodsReachable = status?.hasPods ?? isReached(entry, now);
         return [name, { status, offsetMs, isSilent, arePodsReachable, brokenPaths: [...entry.broken] }];
       }),
     );
@@ -110,14 +114,19 @@ export class Survey {
   private recordPings(from: Entry, to: Entry, pongs: number): void {
     if (pongs > 0) to.reachedAt = from.previous!.sentAt.monotonic;
     if (pongs >= PINGS.count) from.broken.delete(to.machine.name);
-    // Lost pings are no evidence about the path if either end was too slow for the controller as well.
-    const isConclusive = from.previous!.response && to.previous?.response?.status.hasPods && to.machine.node?.isReady;
-    if (!isConclusive || pongs > PINGS.count - LOST_PINGS || from.broken.has(to.machine.name)) return;
-    if (this.room-- > 0) from.broken.add(to.machine.name);
+    const round = to.previous;
+    if (round === undefined || !to.machine.node?.isReady) return;
+    // Lost pings are no evidence about the path if either end was too slow for all others as well.
+    if (from.previous!.response && pongs <= PINGS.count - LOST_PINGS) round.lostBy.push(from);
+    round.hasAnswered ||= pongs >= PINGS.count;
+    if (!round.hasAnswered && !round.response?.status.hasPods) return;
+    for (const { broken } of round.lostBy.splice(0))
+      if (!broken.has(to.machine.name) && this.room-- > 0) broken.add(to.machine.name);
   }
 }
 
 const isFresh = ({ latest }: Entry, now: number): boolean => latest !== undefined && now - latest.at < EXPIRY_MS;
+const isReached = ({ reachedAt }: Entry, now: number): boolean => now - reachedAt < EXPIRY_MS;
 
 /** Returns the ends of a node's broken paths, and then the targets from `start` on. */
 function peersOf({ broken, machine }: Entry, targets: readonly string[], start: number): string[] {
