@@ -477,6 +477,17 @@ export const REJECTED_INGRESSES = annotation("trireme.dev/rejected-ingresses", "
 export const FOLDERS_CHECKED = annotation("trireme.dev/folders-checked", "Node", "node", "integer", UNRECORDED);
 /** Set just before the agent restarts. The new agent removes it when it registers. */
 export const AGENT_RESTARTING = annotation("trireme.dev/agent-restarting", "Node", "client", "boolean");
+/**
+ * `Requested` by a drain or a shutdown, `Moving` while the node's volumes with `max_loss` move to other nodes, and then
+ * `Finished`. The agent removes it once the node is neither cordoned nor shutting down.
+ */
+export const HAND_OVER = annotation(
+  "trireme.dev/hand-over",
+  "Node",
+  ["client", "controller", "node"],
+  "text",
+  UNRECORDED,
+);
 /** A new value makes the agent fetch the trusted CAs and renew its certificates. */
 export const REFRESH_REQUESTED = annotation("trireme.dev/certificates-requested", "Node", "client", "text");
 /** The last value of `trireme.dev/certificates-requested` that the agent has completed. */

@@ -154,6 +154,7 @@ export * from "./volumes/folder-owners.ts";
 export * from "./volumes/folders.ts";
 export * from "./volumes/local-path.ts";
 export * from "./volumes/patroni.ts";
+export * from "./volumes/hand-over.ts";
 export * from "./volumes/max-loss.ts";
 export * from "./volumes/project-backups.ts";
 export * from "./volumes/epochs.ts";

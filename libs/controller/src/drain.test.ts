@@ -1,8 +1,8 @@
-import { WARM_UP_SECONDS } from "@trireme/api";
+import { HAND_OVER, WARM_UP_SECONDS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { COPY_TOOLS } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { type DrainOptions, podsToDrain } from "./drain.ts";
+import { type DrainOptions, handOver, podsToDrain } from "./drain.ts";
 
 const SERVICE = { [WARM_UP_SECONDS]: "6" };
 
@@ -31,4 +31,22 @@ it("names the files that the replicas of a compose service would lose, unless th
   const pods = ["a", "b"].map((name) => podOf(name, SERVICE, [{ name: "data", mountPath: "/data" }]));
   expect(await refusalsFor(pods)).toEqual([expect.stringContaining("web of shop would lose its files in /data")]);
   expect(await refusalsFor(pods, { deleteEmptydirData: true })).toEqual([]);
+});
+
+it.each([
+  ["until it has finished", (ms: number) => (ms < 60_000 ? "Moving" : "Finished"), 60_000],
+  ["for 20 s if no controller takes it up", () => "Requested", 20_000],
+  ["for 20 s after the servers have gone", (ms: number) => (ms <= 5000 ? "Moving" : undefined), 25_000],
+])("waits for a hand-over %s", async (_, phaseAt, expectedMs) => {
+  let now = 0;
+  const get = async () => {
+    if (phaseAt(now) === undefined) throw new Error("connection refused");
+    return { metadata: { annotations: { [HAND_OVER]: phaseAt(now) } } };
+  };
+  const client = { resource: () => ({ get, patch: get }) } as unknown as ApiClient;
+  const sleep = async (ms: number): Promise<void> => {
+    now += ms;
+  };
+  await handOver({ client, now: () => now, sleep, deadline: Infinity }, "node1");
+  expect(now).toBe(expectedMs);
 });

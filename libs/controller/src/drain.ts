@@ -14,9 +14,17 @@ import {
   keyOf,
   resourceForKind,
 } from "@trireme/api";
-import { TriremeError, errorFrom, ignoring } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { isComposeService, isMovable, leavingPatch, startsFirst, unsavedPaths } from "@trireme/contracts";
+import {
+  handOverOf,
+  handOverPatch,
+  isComposeService,
+  isMovable,
+  leavingPatch,
+  startsFirst,
+  unsavedPaths,
+} from "@trireme/contracts";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {
@@ -107,6 +115,27 @@ function describeLosses(pod: Pod): string[] {
       `the service ${service} of ${pod.metadata.namespace} would lose its files in ${path}, which no named volume keeps` +
       " (use --delete-emptydir-data to override)",
   );
+}
+
+/**
+ * Requests that the volumes with `max_loss` leave a node, and waits until the controller has moved those that can move.
+ * Also returns if no controller or no server responds. Throws Timeout.
+ */
+export async function handOver(context: Omit<DrainContext, "report">, node: string): Promise<void> {
+  const nodes = context.client.resource<Node>(NODES);
+  let isRequested = false;
+  let movingAt = context.now();
+  await poll(context, `the volumes of node ${node} to move`, Infinity, async () => {
+    try {
+      const phase = handOverOf(await (isRequested ? nodes.get(node) : nodes.patch(node, handOverPatch("Requested"))));
+      isRequested = true;
+      if (phase === "Moving") movingAt = context.now();
+      else if (phase !== "Requested") return true;
+    } catch (thrown) {
+      if (hasCode(thrown, "Forbidden") || hasCode(thrown, "NotFound")) throw thrown;
+    }
+    return context.now() - movingAt >= CONTROLLER_MS;
+  });
 }
 
 /**
@@ -254,7 +283,7 @@ async function siblingsOf(client: ApiClient, pod: Pod): Promise<readonly Pod[]> 
 
 /** Returns whether `check` succeeded within the given time. Throws Timeout at the deadline of the drain. */
 async function poll(
-  { now, sleep, deadline }: DrainContext,
+  { now, sleep, deadline }: Omit<DrainContext, "report">,
   what: string,
   withinMs: number,
   check: () => Promise<boolean>,

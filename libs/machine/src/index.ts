@@ -121,6 +121,7 @@ export {
   criSocketOf,
   jobSocketOf,
   serversFileOf,
+  shutdownDoneFileOf,
   shutdownFileOf,
   supervisorCommand,
 } from "./processes/processes.ts";

@@ -52,6 +52,7 @@ import { NotificationController } from "./cluster/notification/controller.ts";
 import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
 import { RestoreController } from "./storage/restore/controller.ts";
 import { FailoverController } from "./storage/restore/failover.ts";
+import { HandOverController } from "./storage/restore/hand-over.ts";
 import { RecoveryController } from "./storage/restore/recovery.ts";
 import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
 import { type ActorHost, ProjectController } from "./workloads/project/controller.ts";
@@ -268,6 +269,7 @@ function createReconcilers(
     new RestoreController(contextOf("restore-controller")),
     new RecoveryController(contextOf("node-recovery-controller")),
     new FailoverController(contextOf("node-recovery-controller"), (node) => nodes.msUntilAbandoned(node)),
+    new HandOverController(contextOf("node-recovery-controller")),
     new AttachDetachController(contextOf("attachdetach-controller")),
     new EphemeralVolumeController(contextOf("ephemeral-volume-controller", "ephemeral_volume")),
     new ResourceQuotaController(contextOf("resourcequota-controller"), informers.collected, custom),

@@ -149,6 +149,7 @@ export class Agent {
       tenants: this.tenants,
       projectOf,
       discardVolumes: (isEnough) => this.data.discard(isEnough),
+      departure: () => this.data.departure,
       plugins: this.volumeManager.plugins,
       config,
       api,

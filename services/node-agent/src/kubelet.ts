@@ -59,7 +59,7 @@ import { SandboxRunner } from "./pods/runner/sandboxes.ts";
 import { ServiceLinks } from "./pods/runner/service-links.ts";
 import { StartQueue } from "./pods/runner/start-queue.ts";
 import type { RuntimeHandlers } from "./pods/runner/runtime-handlers.ts";
-import { NodeShutdown } from "./node/shutdown/node-shutdown.ts";
+import { NodeShutdown, type NodeShutdownOptions } from "./node/shutdown/node-shutdown.ts";
 import type { StatusSink } from "./pods/status/status-writer.ts";
 import type { ClaimSource } from "./storage/volumes/claims.ts";
 import type { ConfigSource } from "./cluster/config-source.ts";
@@ -95,7 +95,7 @@ export interface KubeletApi {
   readonly runtimes: RuntimeHandlers;
 }
 
-export interface KubeletOptions {
+export interface KubeletOptions extends Pick<NodeShutdownOptions, "departure"> {
   /** Returns the project in whose shares a namespace counts. */
   readonly projectOf?: (namespace: string) => string;
   readonly tenants?: TenantSource;

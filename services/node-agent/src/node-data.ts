@@ -9,6 +9,7 @@ import type { AgentInformers } from "./cluster/informers.ts";
 import type { LiveConfig } from "./cluster/live-config.ts";
 import { diskThresholds } from "./node/eviction/signals.ts";
 import { type Fencing, createFencing } from "./node/fencing/fencing.ts";
+import { Departure } from "./node/shutdown/departure.ts";
 import type { PodCgroups } from "./runtime/pod-cgroups.ts";
 import { FreshCopies } from "./storage/backups/fresh-copies.ts";
 import type { NodeBackupOptions } from "./storage/backups/node-backup.ts";
@@ -50,6 +51,7 @@ export interface NodeDataOptions extends Pick<NodeBackupOptions, "drivers" | "ev
 export class NodeData {
   /** In the order of their start. */
   readonly components: readonly Component[];
+  readonly departure: Departure;
   private readonly options: NodeDataOptions;
   private readonly fencing: Fencing;
   private readonly staging: Staging;
@@ -72,6 +74,7 @@ export class NodeData {
     const { uptime, volumes: fences } = this.fencing;
     const backups = new VolumeBackups(shared);
     const copies = new FreshCopies({ ...shared, nodes: informers.nodes, fences, uptime });
+    this.departure = new Departure({ ...options, copies });
     settings.onChange(() => backups.applySettings());
     this.reclaimer = new Reclaimer(shared);
     this.replacer = new Replacer({

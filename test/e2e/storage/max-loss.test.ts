@@ -2,7 +2,7 @@
  * Goal: a service with `max_loss` continues without its machine, and lacks at most that time of writes. Method: three
  * machines that are each server and node, and a service that writes a file per second. The folders are read from outside.
  */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -36,6 +36,20 @@ const volume = async (): Promise<PersistentVolume> => (await json("pv")).items[0
 const homeOf = ({ metadata }: PersistentVolume): string => metadata.labels![HOSTNAME_LABEL]!;
 const secondsIn = (folder: string): number[] => readdirSync(folder).map(Number);
 const idleSecondsOf = (folder: string): number => Date.now() / 1000 - Math.max(...secondsIn(folder));
+
+function longestPauseIn(folder: string): number {
+  const seconds = secondsIn(folder)
+    .toSorted((a, b) => a - b)
+    .filter((second) => second > Date.now() / 1000 - 60);
+  return Math.max(...seconds.slice(1).map((second, index) => second - seconds[index]!));
+}
+
+/** Returns the files of a folder that a move has left. Its node may have set the folder aside already. */
+function filesLeftOn(before: PersistentVolume): number[] {
+  const { path } = before.spec.local!;
+  const kept = globSync(join(HOSTS, homeOf(before), "local-path/_set-aside/*/hand-over-*/old"));
+  return secondsIn(existsSync(path) ? path : kept.toSorted().at(-1)!);
+}
 
 /** Waits until the volume has a fresh copy, and all nodes are ready. */
 function protectedVolume(): Promise<PersistentVolume> {
@@ -132,7 +146,7 @@ it("shares a repository with the backups, and uploads nothing while it is idle",
   await tri("backup disable");
 });
 
-it("stays on a node that restarts its agent, or reboots", LONG, async () => {
+it("stays on a node that restarts its agent", LONG, async () => {
   const home = homeOf(await protectedVolume());
   for (const signal of ["SIGKILL", "SIGTERM"]) {
     const copy = freshCopyOf(await volume());
@@ -142,11 +156,33 @@ it("stays on a node that restarts its agent, or reboots", LONG, async () => {
     await within(SLOW_MS, "a new copy", async () => expect(freshCopyOf(await protectedVolume())).not.toEqual(copy));
   }
   expect((await json("pod app-0 -n shop")).status.containerStatuses[0].restartCount).toBe(0);
-  writeFileSync(join(HOSTS, home, "run/shutdown"), "30\n");
-  await within(SLOW_MS, "the node shuts down", async () => expect(isNodeReady(await json(`node ${home}`))).toBe(false));
-  await tri(`local kill ${home}`);
-  await sleep(45_000);
-  rmSync(join(HOSTS, home, "run/shutdown"), { force: true });
+  expect(homeOf(await volume())).toBe(home);
+});
+
+it("hands over before a shutdown, and lacks no file", LONG, async () => {
+  const before = await protectedVolume();
+  const home = homeOf(before);
+  await tri(`local shutdown ${home}`);
+  expect(homeOf(await volume())).not.toBe(home);
+  const folder = await continued(before);
+  console.log(`shutdown: no writes for ${longestPauseIn(folder)} s`);
+  expect(secondsIn(folder)).toEqual(expect.arrayContaining(filesLeftOn(before)));
+  await tri(`local start ${home}`);
+  await protectedVolume();
+  expect(await tri("status")).not.toContain("continues from its copy");
+});
+
+it("takes a last copy before a shutdown if no node can take over, and waits for its node", LONG, async () => {
+  const before = await protectedVolume();
+  const home = homeOf(before);
+  const others = MACHINES.filter((name) => name !== home).join(" ");
+  await tri(`node cordon ${others}`);
+  const began = Date.now();
+  await tri(`local shutdown ${home}`);
+  expect(Date.now() - began).toBeLessThan(30_000);
+  expect(freshCopyOf(await volume())!.at / 1000).toBeGreaterThan(Math.max(...secondsIn(before.spec.local!.path)));
+  await tri(`node uncordon ${others}`);
+  await sleep(30_000);
   await tri(`local start ${home}`);
   expect(homeOf(await protectedVolume())).toBe(home);
 });

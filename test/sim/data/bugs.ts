@@ -88,8 +88,8 @@ export const BUGS: readonly Bug<Profile>[] = [
     "move a volume without its last changes",
     "move",
     `${AGENT}/storage/replacement/phases.ts`,
-    "await this.download(member, this.replacement.isFromCopies ? { isFresh: true } : base)",
-    "draft ? folder : await this.download(member, { isFresh: this.replacement.isFromCopies })",
+    "await this.download(member, base)",
+    "draft ? folder : await this.download(member, {})",
   ),
   bug(
     "pause the nodes of a backup one after the other",
@@ -185,6 +185,10 @@ export const BUGS: readonly Bug<Profile>[] = [
   {
     name: "fail over to a copy from before a restore",
     changes: [{ file: `${CONTROLLERS}/epoch/raise.ts`, from: "fresh: undefined, ", to: "" }],
+  },
+  {
+    name: "shut down without the last copy of a volume that stays",
+    changes: [{ file: `${AGENT}/node/shutdown/departure.ts`, from: "await copies.copyAll(LAST_COPY_MS)", to: "true" }],
   },
   // These two also lack the assertion that would refuse them, so that the oracle has to find them.
   {

@@ -10,6 +10,7 @@ type Rule =
   | "one instant"
   | "all that fits runs"
   | "a refusal stops nothing"
+  | "planned is lossless"
   | "reports are true";
 
 export const violation = (rule: Rule, details: string): Error => new Error(`violated "${rule}": ${details}`);

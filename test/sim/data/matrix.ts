@@ -14,6 +14,9 @@ export const OPERATIONS = [
   "move from Docker",
 ] as const;
 
+/** These end some seeds, outside of the matrix. */
+export const HAND_OVERS = ["drain", "shutdown"] as const;
+
 export const FAULTS = [
   "power cut",
   "agent crash",
@@ -33,14 +36,14 @@ export const FAULTS = [
 /** These do little harm alone, so they occur only as the second fault of a round. */
 export const SECOND_FAULTS = ["missing folder", "stale caches", "expiry"] as const;
 
-export type OperationName = (typeof OPERATIONS)[number];
+export type OperationName = (typeof OPERATIONS | typeof HAND_OVERS)[number];
 export type FaultName = (typeof FAULTS | typeof SECOND_FAULTS)[number];
 
 export const operationOf = (seed: number): OperationName => OPERATIONS[seed % OPERATIONS.length]!;
 export const faultOf = (seed: number): FaultName => FAULTS[seed % FAULTS.length]!;
 
 export const COUNTED = [
-  ...OPERATIONS.map((name) => `${name} succeeded` as const),
+  ...[...OPERATIONS, ...HAND_OVERS].map((name) => `${name} succeeded` as const),
   ...FAULTS,
   ...SECOND_FAULTS,
   "second faults",

@@ -13,6 +13,7 @@ import {
 import { type ReleaseRequest, readDeployed, releaseOutcome, rollbackRequest, submitRelease } from "@trireme/release";
 import { pick } from "../control/scenario.ts";
 import { DockerMove } from "./docker/move.ts";
+import { drain, leavingMachine, shutDown } from "./hand-over.ts";
 import { type Consent, violation } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
 import type { Rows } from "./machine/rows.ts";
@@ -195,6 +196,16 @@ const OPERATIONS: Record<OperationName, Operation> = {
   },
 
   "move from Docker": (world, _, begin) => new DockerMove(world).run(begin),
+
+  drain(world, _, begin) {
+    begin(30);
+    return drain(world, leavingMachine(world));
+  },
+
+  shutdown(world, _, begin) {
+    begin(40);
+    return shutDown(world, leavingMachine(world));
+  },
 };
 
 export type Outcome = "succeeded" | "failed";

@@ -9,6 +9,7 @@ import { EPOCH_MS, seedGlobals } from "../control/run.ts";
 import { pick } from "../control/scenario.ts";
 import { NAMESPACE } from "../control/state.ts";
 import { drawDuration, inject } from "./faults.ts";
+import { leaveUndisturbed } from "./hand-over.ts";
 import { violation } from "./ledger.ts";
 import { type Context, running } from "./machine/context.ts";
 import { currentProcess, virtualizeGlobals } from "./machine/globals.ts";
@@ -16,6 +17,7 @@ import type { Machine } from "./machine/machine.ts";
 import {
   FAULTS,
   type FaultName,
+  HAND_OVERS,
   OPERATIONS,
   type OperationName,
   SECOND_FAULTS,
@@ -33,6 +35,8 @@ const OPERATION_MS = 900_000;
 const STOP_EVERY = 7;
 /** The same for a restore after which a machine is lost. */
 const RESTORE_EVERY = 11;
+/** The same for drains and shutdowns. */
+const HAND_OVER_EVERY = 5;
 const CLEANUP_MS = 6000;
 /** The operations that another user runs at the same time, on any project. */
 const CONCURRENT = ["backup", "release"] as const;
@@ -116,10 +120,17 @@ class Run {
     const [kept] = [...world.ledger.stranded, ...world.ledger.remainders];
     if (kept !== undefined) await this.complete("the cleanup", this.cleanUp(kept.machine));
     if (seed % STOP_EVERY === 0) await this.complete("the stop", this.stopAndStart(pick(prng, world.projects)));
-    if (seed % RESTORE_EVERY !== 0) return;
-    await this.complete("the last restore", this.restoreAndLose());
-    world.bringBack();
-    await settle(world);
+    if (seed % RESTORE_EVERY === 0) await this.andReturn(this.complete("the last restore", this.restoreAndLose()));
+    if (seed % HAND_OVER_EVERY !== 0) return;
+    await this.andReturn(this.complete("the hand-over", leaveUndisturbed(world)));
+    await this.andReturn(this.playRound(pick(prng, HAND_OVERS), pick(prng, FAULTS)));
+  }
+
+  /** Waits for work that leaves a machine down, and brings that machine back. */
+  private async andReturn(work: Promise<unknown>): Promise<void> {
+    await work;
+    this.world.bringBack();
+    await settle(this.world);
   }
 
   /** Loses the machine of a restored volume with `max_loss` before its next copy, which few random faults do. */

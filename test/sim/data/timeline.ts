@@ -1,5 +1,5 @@
 import * as api from "@trireme/api";
-import { activeReplacementOf, claimKeyOf, generationOf } from "@trireme/contracts";
+import { activeReplacementOf, claimKeyOf, generationOf, handOverOf } from "@trireme/contracts";
 import type { MemoryApi } from "@trireme/simulator";
 import type { Context } from "./machine/context.ts";
 
@@ -16,7 +16,7 @@ export function recordChanges({ note, step }: Context, source: MemoryApi): void 
       step();
     });
   };
-  record(api.NODES, (node) => [api.isNodeReady(node) ? "ready" : "not ready"]);
+  record(api.NODES, (node) => [api.isNodeReady(node) ? "ready" : "not ready", handOverOf(node)]);
   record(api.PODS, (pod) => [
     pod.spec.nodeName,
     api.isPodReady(pod) && "ready",

@@ -1,3 +1,4 @@
+import { dirname } from "node:path";
 import {
   CONFIGMAPS,
   HOSTNAME_LABEL,
@@ -12,7 +13,7 @@ import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, claimKeyOf, clusterSettings, ownersOnNode } from "@trireme/contracts";
 import { VirtualProcess } from "@trireme/simulator";
 import { pick } from "../control/scenario.ts";
-import { Agent, type AgentOptions, BUCKET, nodeManifest } from "./agent/agent.ts";
+import { Agent, type AgentOptions, BUCKET, SHUTDOWN_FILE, nodeManifest } from "./agent/agent.ts";
 import { type Destination, Repositories } from "./agent/repositories.ts";
 import { Servers } from "./agent/servers.ts";
 import { Applications } from "./applications.ts";
@@ -102,7 +103,10 @@ export class World {
   revive(machine: Machine): void {
     if (!this.machines.includes(machine) || (this.lost?.machine === machine && this.lost.how === "power")) return;
     if (machine.powerCuts > 0) return;
-    if (machine.bootedAt === undefined) machine.powerOn();
+    if (machine.bootedAt === undefined) {
+      machine.powerOn();
+      machine.disk.remove(dirname(SHUTDOWN_FILE));
+    }
     if (machine.isRunning("agent")) return;
     const process = machine.spawn("agent");
     machine.note("the agent starts");

@@ -23,6 +23,7 @@ export const VOLUME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ReplaceRequest.ifEmpty": "Fails the request if a volume has data.",
   "ReplaceRequest.isUploaded": "Whether the upload is complete.",
   "ReplaceRequest.isFailover": "Fails the request unless the node stays lost, and the copies are within max_loss.",
+  "ReplaceRequest.isHandOver": "Marks the move of a drain or a shutdown, which needs no backups.",
   "ReplaceRequest.upTo": "For a part of a ProjectRestore: the phase at whose end it waits for the other parts.",
 
   ClaimData: "Trireme only: a part of the volume's record, for users who cannot read the volume.",
@@ -94,7 +95,7 @@ export const VOLUME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "Replacement.from": "The node that the volumes leave, unless it was lost.",
   "Replacement.since": `The start of the phase, ${TIME}.`,
   "Replacement.revision": "The resourceVersion of the claim when the request was accepted.",
-  "Replacement.isFromCopies": "Whether the snapshots are the copies of volumes with max_loss.",
+  "Replacement.isFromCopies": "Whether the snapshots are kept as copies of volumes with max_loss, and not as backups.",
   ReplacementSnapshot: "The snapshot that fills a volume.",
   "ReplacementSnapshot.id": "The id of the snapshot.",
   "ReplacementSnapshot.at": `The instant of the data, ${TIME}.`,

@@ -289,6 +289,11 @@ export function shutdownFileOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/run/shutdown`;
 }
 
+/** Returns the path of the file that the agent creates once the machine may be powered off. */
+export function shutdownDoneFileOf(shutdownFile: string): string {
+  return `${shutdownFile}.done`;
+}
+
 export function criSocketOf(host: Pick<Machine, "dir">): string {
   return `${host.dir}/containerd/containerd.sock`;
 }

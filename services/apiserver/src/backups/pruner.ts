@@ -17,6 +17,7 @@ import {
   type OffSiteAccess,
   PRUNE_PROBLEM,
   SETTINGS_CONFIGMAP,
+  activeReplacementOf,
   backupOwnerOf,
   copyRecordOf,
   hasBackups,
@@ -133,7 +134,10 @@ export class Pruner {
     const namespace = namespacesIn(cache);
     const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
     const minExpired = this.sweeps++ % SWEEPS_PER_DAY === 0 ? 1 : MIN_EXPIRED;
-    const copies = volumesIn(cache).flatMap((volume) => (maxLossOf(volume) && copyRecordOf(volume).copy?.id) || []);
+    const copies = volumesIn(cache)
+      .filter(maxLossOf)
+      .flatMap((volume) => [copyRecordOf(volume).copy, ...(activeReplacementOf(volume)?.snapshots ?? [])])
+      .flatMap((one) => one?.id ?? []);
     const policy = { ...policyOf(keepDays, cutoff, copies), owners, minExpired };
     const sweep = new Sweep({ ...policy, ...(peers !== "on" && onlyFresh(policy)), namespace, signal });
     if (peers === "on" || this.hasFresh) {

@@ -3,11 +3,18 @@ import { HOSTNAME_LABEL, NODES, type Node, formatTime, isNodeReady } from "@trir
 import { sleep } from "@trireme/base";
 import { heartbeatCodec, heartbeatSubject } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
-import { type BackupOwner, type ClusterSettings, LOCAL_PATH_ROOT, ownersOnNode } from "@trireme/contracts";
+import {
+  type BackupOwner,
+  type ClusterSettings,
+  LOCAL_PATH_ROOT,
+  NODE_SHUTTING_DOWN,
+  ownersOnNode,
+} from "@trireme/contracts";
 import { createEventRecorder, createInformerFactory } from "@trireme/controller";
 import { RetentionClock } from "@trireme/system";
 import { type AgentInformers, informersOf } from "../../../../services/node-agent/src/cluster/informers.ts";
 import { NodeData } from "../../../../services/node-agent/src/node-data.ts";
+import { NodeShutdown } from "../../../../services/node-agent/src/node/shutdown/node-shutdown.ts";
 import { BackupHooks } from "../../../../services/node-agent/src/storage/backups/hooks.ts";
 import { destinationsOf } from "../../../../services/node-agent/src/storage/repositories/destinations.ts";
 import {
@@ -27,6 +34,7 @@ import type { Servers } from "./servers.ts";
 
 const DIR = "/data";
 export const LOCAL_PATH = join(DIR, "local-path");
+export const SHUTDOWN_FILE = "/run/shutdown";
 export const BUCKET = "bucket";
 
 export interface AgentOptions extends Pick<KubeletOptions, "entrypoint"> {
@@ -59,6 +67,7 @@ export class Agent {
   private readonly client: ApiClient;
   private readonly informers: AgentInformers;
   private readonly data: NodeData;
+  private readonly shutdown: NodeShutdown;
 
   constructor(process: Process, options: AgentOptions) {
     const { machine } = process;
@@ -103,9 +112,24 @@ export class Agent {
       runFor: (_, job) => job(),
       warn: (reason, message) => this.node && events.warning(this.node, reason, message),
     });
+    this.shutdown = new NodeShutdown({
+      ...shared,
+      events,
+      file: SHUTDOWN_FILE,
+      departure: () => this.data.departure,
+      pods: () => pods.list(),
+      node: () => this.node,
+      processesOf: (uid) => Number(machine.containerIn(uid) !== undefined),
+      // The model of the kubelet ends all pods at once.
+      end() {},
+    });
+    const isShuttingDown = (): boolean => this.shutdown.isActive;
     factory.start();
+    this.shutdown.start();
     for (const component of this.data.components) component.start();
-    process.run(() => new Kubelet({ ...options, process, client, pods, volumes, data: this.data }).start());
+    process.run(() =>
+      new Kubelet({ ...options, process, client, pods, volumes, data: this.data, isShuttingDown }).start(),
+    );
     process.run(() => this.sendHeartbeats());
   }
 
@@ -161,9 +185,11 @@ export class Agent {
       if (this.node === undefined || !servers.isReachableFrom(process)) continue;
       const heartbeat = heartbeatCodec.encode({ v: 1, node, sequence: sequence++, startedAtMs });
       servers.cluster.bus.connect(process, servers).publish(heartbeatSubject(node), heartbeat);
-      if (isNodeReady(this.node) && this.node.status?.nodeInfo?.bootID === nodeInfo.bootID) continue;
+      const isReady = !this.shutdown.isActive;
+      if (isNodeReady(this.node) === isReady && this.node.status?.nodeInfo?.bootID === nodeInfo.bootID) continue;
       const now = formatTime(process.now());
-      const conditions = [{ type: "Ready", status: "True", lastHeartbeatTime: now, lastTransitionTime: now }];
+      const ready = isReady ? { status: "True", message: null } : { status: "False", message: NODE_SHUTTING_DOWN };
+      const conditions = [{ type: "Ready", ...ready, lastHeartbeatTime: now, lastTransitionTime: now }];
       const body = { status: { conditions, nodeInfo } };
       await attempt(client.resource(NODES).patch(node, { type: "strategic", subresource: "status", body }));
     }

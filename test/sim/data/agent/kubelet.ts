@@ -36,6 +36,8 @@ export interface KubeletOptions {
   readonly pods: Informer<Pod>;
   readonly volumes: Volumes;
   readonly data: NodeData;
+  /** Whether the node ends all pods, and rejects new ones. */
+  readonly isShuttingDown: () => boolean;
   /** The program of all containers. */
   readonly entrypoint: (container: Container) => Promise<void>;
 }
@@ -100,6 +102,7 @@ export class Kubelet {
   }
 
   private wanted(pod: Pod): Pod | undefined {
+    if (this.options.isShuttingDown()) this.evicted.add(pod.metadata.uid);
     const found = this.evicted.has(pod.metadata.uid) ? undefined : this.latest(pod);
     return found === undefined || found.metadata.deletionTimestamp || isPodTerminal(found) ? undefined : found;
   }

@@ -35,3 +35,7 @@ export function rmSync(path: string, { force = false, recursive = false } = {}):
   if (disk().get(path).isDirectory() && !recursive) throw fileError("ERR_FS_EISDIR", path);
   disk().remove(path);
 }
+
+export function writeFileSync(path: string, text: string): void {
+  disk().put(path, Object.assign(new Inode("file"), { text }));
+}

@@ -210,7 +210,8 @@ function stopCommand(): Command {
 }
 
 const SHUTDOWN_HELP = `
-Run it on the node. Pods with a low priority are terminated first, each within its grace period, and their
+Run it on the node. Volumes with max_loss first move to other nodes, for at most half of the timeout.
+Then pods with a low priority are terminated first, each within its grace period, and their
 controllers replace them on other nodes. The node is NotReady and starts no pods until ./tri agent
 starts again. The systemd unit runs it before the machine is powered off.`;
 

@@ -1,6 +1,6 @@
-import { rmSync, writeFileSync } from "node:fs";
-import { pollUntil } from "@trireme/base";
-import { type Machine, processesIn, shutdownFileOf } from "@trireme/machine";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { TriremeError, pollUntil } from "@trireme/base";
+import { type Machine, processesIn, readLivePid, shutdownDoneFileOf, shutdownFileOf } from "@trireme/machine";
 
 /** Default shutdown grace period of a node: twice the usual pod grace period, plus time for system pods. */
 export const SHUTDOWN_SECONDS = 120;
@@ -10,17 +10,19 @@ const SLACK_MS = 15_000;
 const POLL_MS = 100;
 
 /**
- * Terminates a node's pods in priority order and resolves once all their processes have exited. The node starts no pods
- * until {@link cancelShutdown} is called.
+ * Lets a node hand over its volumes and terminate its pods in priority order. Resolves once the agent is done, and all
+ * processes of the pods have exited. The node starts no pods until {@link cancelShutdown} is called.
  */
 export async function shutDownPods(host: Machine, seconds: number): Promise<void> {
+  const doneFile = shutdownDoneFileOf(shutdownFileOf(host));
+  rmSync(doneFile, { force: true });
   writeFileSync(shutdownFileOf(host), `${seconds}\n`);
   const left = (): number => processesIn(`${host.cgroup}/pods`).size;
-  await pollUntil(() => left() === 0, {
-    intervalMs: POLL_MS,
-    timeoutMs: seconds * 1000 + SLACK_MS,
-    message: () => `${host.name}: ${left()} pod processes are still running; see ${host.dir}/log/agent.log`,
-  });
+  const isAgentDone = (): boolean => existsSync(doneFile) || readLivePid(`${host.dir}/run/agent.pid`) === undefined;
+  await pollUntil(() => isAgentDone() && left() === 0, { intervalMs: POLL_MS, timeoutMs: seconds * 1000 + SLACK_MS });
+  if (left() === 0) return;
+  const message = `${host.name}: ${left()} pod processes are still running; see ${host.dir}/log/agent.log`;
+  throw new TriremeError("Timeout", message);
 }
 
 /** Lets the node start pods again. */

@@ -361,6 +361,14 @@ describe("after a restore of the cluster's state", () => {
     expect(world.request({ node: "n2" }).run().outcome()).toMatch(/^Failed .*tri volume move a -p ns --to NODE/);
   });
 
+  it("a hand-over does not decide a conflict", () => {
+    const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] }).request({
+      ...MOVE,
+      isHandOver: true,
+    });
+    expect(world.run().outcome()).toMatch(/^Failed .*first run/);
+  });
+
   it("a conflict stops the pods, and a move to the newer folder chooses it without a copy", () => {
     const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
     expect([world.pods, world.paths]).toEqual([[], ["blocked", "blocked"]]);

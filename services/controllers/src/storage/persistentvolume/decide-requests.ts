@@ -94,7 +94,7 @@ function awaitEpochs(observed: ClaimObserved, first: PersistentVolume, request: 
   const revision = Number(observed.claim.metadata.resourceVersion);
   const open = members.filter((volume) => !isConfirmed({ volume, revision }));
   // A move that has waited for the reports was requested by a person who had not seen them.
-  const isChoice = source === "move" && progressOf(observed.claim, id)?.phase !== "Checking";
+  const isChoice = source === "move" && !request.isHandOver && progressOf(observed.claim, id)?.phase !== "Checking";
   for (const volume of open) {
     const { check } = recordOf(volume);
     // Start the time limit, so that a restore does not wait for a lost home.

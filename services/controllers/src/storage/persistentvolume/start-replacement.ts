@@ -24,6 +24,7 @@ import {
   isPinnedElsewhere,
   isReadOnlyFolder,
   isSavedDriverVolume,
+  maxLossOf,
   recordOf,
   savedFolderOf,
 } from "@trireme/contracts";
@@ -105,6 +106,7 @@ export function startReplacement(
       isFromCopies: true,
     }),
     ...(request.isFailover === true && { isFailover: true }),
+    ...(source === "move" && request.isHandOver && members.every(maxLossOf) && { isFromCopies: true }),
     volumes: members.map(({ metadata }) => metadata.name),
     phase: "Checking",
     revision: Number(observed.claim.metadata.resourceVersion ?? 0),

@@ -1,12 +1,16 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import type { Node, Pod } from "@trireme/api";
 import { type Clock, ignoringSync, untilNextPeriod } from "@trireme/base";
+import { shutdownDoneFileOf } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { EndFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
+import type { Departure } from "./departure.ts";
 import { shutdownStep } from "./shutdown-step.ts";
 
 const CHECK_MS = { idle: 1000, active: 500 };
+/** The part of the total grace period in which volumes may move. The rest is left to the pods. */
+const HAND_OVER_SHARE = 1 / 2;
 /** Status message for pods terminated by a node shutdown, the same as kubelet's. */
 const MESSAGE = "Pod was terminated in response to imminent node shutdown.";
 
@@ -19,31 +23,37 @@ export interface NodeShutdownOptions {
   /** Returns the number of processes in a pod. */
   readonly processesOf: (uid: string) => number;
   readonly end: (pod: Pod, end: EndFact) => void;
+  readonly departure?: () => Pick<Departure, "clear" | "copyRemaining" | "handOver">;
   readonly events: Pick<PodEvents, "normal">;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Terminates pods in priority order, lowest first, before the machine powers off. */
+interface Progress {
+  /** Monotonic time by which all pods should have ended. */
+  readonly deadline: number;
+  step: "HandingOver" | "EndingPods" | "Copying" | "Done";
+}
+
+/** Before the machine powers off, hands over its volumes, and terminates its pods in priority order, lowest first. */
 export class NodeShutdown {
   private readonly options: NodeShutdownOptions;
-  /** Monotonic time by which all pods should have ended. */
-  private deadline: number | undefined;
+  private progress: Progress | undefined;
   private cancel: (() => void) | undefined;
 
   constructor(options: NodeShutdownOptions) {
     this.options = options;
   }
 
-  /** Whether a shutdown is in progress, in which case new pods are rejected. */
+  /** Whether the node is not ready, and rejects new pods. A move needs a ready node, so this follows the hand-over. */
   get isActive(): boolean {
-    return this.deadline !== undefined;
+    return this.progress !== undefined && this.progress.step !== "HandingOver";
   }
 
   start(): void {
     if (this.options.file === undefined) return;
     this.check();
-    const periodMs = this.isActive ? CHECK_MS.active : CHECK_MS.idle;
+    const periodMs = this.progress ? CHECK_MS.active : CHECK_MS.idle;
     this.cancel = this.options.clock.after(untilNextPeriod(this.options.clock, periodMs), () => this.start());
   }
 
@@ -52,22 +62,43 @@ export class NodeShutdown {
   }
 
   private check(): void {
-    const { clock, end, events, log, node, pods, processesOf } = this.options;
+    const { clock, departure, end, pods, processesOf } = this.options;
     const seconds = this.readFile();
     if (seconds === undefined) {
-      this.deadline = undefined;
-      return;
+      this.progress = undefined;
+      return departure?.().clear();
     }
-    if (this.deadline === undefined) {
-      this.deadline = clock.monotonic() + seconds * 1000;
-      log.info("node is shutting down", { seconds });
-      const object = node();
-      if (object !== undefined) events.normal(object, "NodeShutdown", "Shutdown manager detected shutdown event");
-    }
+    const progress = (this.progress ??= this.begin(seconds));
+    if (progress.step === "HandingOver") return;
     const running = pods().filter(({ metadata }) => processesOf(metadata.uid ?? "") > 0);
     // `end` is a no-op for pods that are already terminating.
-    for (const { pod, graceSeconds } of shutdownStep(running, (this.deadline - clock.monotonic()) / 1000)) {
+    for (const { pod, graceSeconds } of shutdownStep(running, (progress.deadline - clock.monotonic()) / 1000)) {
       end(pod, { phase: "Failed", reason: "Terminated", message: MESSAGE, graceSeconds, isDrained: true });
+    }
+    if (progress.step === "Done") this.reportDone();
+    if (progress.step !== "EndingPods" || running.length > 0) return;
+    progress.step = "Copying";
+    void Promise.resolve(departure?.().copyRemaining()).then(() => (progress.step = "Done"));
+  }
+
+  private begin(seconds: number): Progress {
+    const { clock, departure, events, log, node } = this.options;
+    const progress: Progress = { deadline: clock.monotonic() + seconds * 1000, step: "HandingOver" };
+    log.info("node is shutting down", { seconds });
+    const object = node();
+    if (object !== undefined) events.normal(object, "NodeShutdown", "Shutdown manager detected shutdown event");
+    const handOver = departure?.().handOver(seconds * 1000 * HAND_OVER_SHARE);
+    void Promise.resolve(handOver).then(() => (progress.step = "EndingPods"));
+    return progress;
+  }
+
+  /** On a full or failing disk, the command waits for its timeout instead. */
+  private reportDone(): void {
+    const file = shutdownDoneFileOf(this.options.file!);
+    try {
+      if (!existsSync(file)) writeFileSync(file, "");
+    } catch (err) {
+      this.options.log.debug("failed to report the end of the shutdown", { err });
     }
   }
 

@@ -107,3 +107,15 @@ it.each([
   await vi.advanceTimersByTimeAsync(0);
   expect(log).toEqual([1000, ...expected]);
 });
+
+it.each([true, false])("takes a last copy that begins after the call, and returns its success: %s", async (works) => {
+  const running = Promise.withResolvers<void>();
+  const jobs = [() => running.promise, () => (works ? Promise.resolve() : Promise.reject(new Error("failed")))];
+  const { copies, log } = start(() => jobs.shift()!());
+  await vi.advanceTimersByTimeAsync(1500);
+  const last = copies.copyAll(30_000).then((result) => log.push(result));
+  running.resolve();
+  await vi.advanceTimersByTimeAsync(1000);
+  await last;
+  expect(log).toEqual([1000, 2000, ...(works ? [] : ["failed"]), works]);
+});

@@ -1,6 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 import { type Node, type PersistentVolume, isNodeReady, isPodTerminal } from "@trireme/api";
-import { TriremeError, errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom, pollUntil } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   type FreshCopy,
@@ -53,6 +53,8 @@ export interface FreshCopiesOptions extends Omit<NodeBackupOptions, "store"> {
 interface Progress {
   /** When the last successful copy began. */
   copiedAt: number;
+  /** When the last failed copy began. */
+  failedAt?: number;
   /** No copy starts before, even if it is due. */
   restsUntil: number;
   failures: number;
@@ -72,6 +74,8 @@ export class FreshCopies {
   private readonly shares = new Shares(MAX_COPIES);
   private unsubscribe: (() => void) | undefined;
   private cancel: (() => void) | undefined;
+  /** A copy that began until this uptime is due, whatever its period. */
+  private outdatedUntil = -Infinity;
 
   constructor(options: FreshCopiesOptions) {
     this.options = options;
@@ -96,6 +100,17 @@ export class FreshCopies {
     return this.progress.get(volume)?.running !== undefined;
   }
 
+  /** Makes one more attempt to copy each volume. Returns whether all have succeeded within the timeout. */
+  async copyAll(timeoutMs: number): Promise<boolean> {
+    const { clock, informer, uptime } = this.options;
+    const since = uptime();
+    this.outdatedUntil = since;
+    const states = (): Progress[] => informer.list().flatMap((one) => (this.isOwn(one) ? this.progressOf(one) : []));
+    const hasEnded = ({ copiedAt, failedAt = -Infinity }: Progress): boolean => Math.max(copiedAt, failedAt) > since;
+    await pollUntil(() => states().every(hasEnded), { intervalMs: TICK_MS / 4, timeoutMs, clock });
+    return states().every(({ copiedAt }) => copiedAt > since);
+  }
+
   private schedule(): void {
     this.cancel ??= this.options.clock.after(TICK_MS, () => {
       this.cancel = undefined;
@@ -117,7 +132,7 @@ export class FreshCopies {
     for (const group of groupByPods(own, pods.list())) {
       const states = group.map((volume) => this.progressOf(volume));
       const isDue = ({ copiedAt, last }: Progress): boolean =>
-        uptime() >= copiedAt + periodOf(group) || !this.isReady(last?.copy.holder);
+        uptime() >= copiedAt + periodOf(group) || copiedAt <= this.outdatedUntil || !this.isReady(last?.copy.holder);
       if (states.some(isDue) && states.every((one) => one.running === undefined && uptime() >= one.restsUntil))
         void this.refresh(group, states);
     }
@@ -153,8 +168,10 @@ export class FreshCopies {
       await this.shares.run(namespace, () => runFor(namespace, () => this.copy(group, abort.signal)), abort.signal);
       for (const state of states) Object.assign(state, { copiedAt: startedAt, failures: 0 });
     } catch (err) {
-      for (const state of states)
+      for (const state of states) {
+        state.failedAt = startedAt;
         state.restsUntil = Math.max(state.restsUntil, uptime() + Math.min(periodMs, RETRY_MS * 2 ** state.failures++));
+      }
       if (states[0]!.failures === 1) log.warn("failed to copy volume", { volume: group[0]!.metadata.name, err });
       const problem = errorFrom(err).message.slice(0, MAX_PROBLEM_LENGTH).toWellFormed();
       for (const volume of abort.signal.aborted ? [] : group)

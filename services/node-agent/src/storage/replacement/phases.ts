@@ -246,7 +246,8 @@ export class Phase {
       // A write through a mapping need not change the times of its file.
       const mode = isFinal ? { rereadsAll: true } : { isDraft: true, mayBeIncomplete: true };
       const source = { parent: dirname(live.path), name: basename(live.path) };
-      const { id } = await store.save(volume, source, { at, bytes, signal: this.signal, ...mode });
+      const place = this.replacement.isFromCopies ? { isFresh: true, series: "move" } : {};
+      const { id } = await store.save(volume, source, { at, bytes, signal: this.signal, ...mode, ...place });
       snapshots.push({ id, bytes, draft: this.replacement.snapshots?.[index]?.id });
     }
     return { snapshots };
@@ -287,7 +288,7 @@ export class Phase {
     const { id, draft } = this.replacement.snapshots![index]!;
     const folder = join(workspace, DRAFT);
     const base = draft && (await find(folder)) ? { base: { id: draft, folder } } : {};
-    const target = await this.download(member, this.replacement.isFromCopies ? { isFresh: true } : base);
+    const target = await this.download(member, base);
     const [entry, ...others] = await readdir(target);
     if (entry === undefined || others.length > 0) throw invalid(`snapshot "${id}" is not a volume backup`);
     await accept(workspace, await this.inShapeOf(member, join(target, entry)));
@@ -318,8 +319,9 @@ export class Phase {
     const full = new AbortController();
     const check = (): void => void this.checkRoom(member, 0).catch((error: unknown) => full.abort(error));
     const timer = setInterval(check, ROOM_CHECK_MS);
+    const place = this.replacement.isFromCopies ? { isFresh: true } : {};
     await this.options.store
-      .restore(volume, id, target, AbortSignal.any([this.signal, full.signal]), options)
+      .restore(volume, id, target, AbortSignal.any([this.signal, full.signal]), { ...options, ...place })
       .finally(() => {
         clearInterval(timer);
         full.signal.throwIfAborted();

@@ -79,6 +79,8 @@ export interface SaveOptions {
   readonly isDraft?: boolean;
   /** The copy of a volume with `max_loss`: a draft that goes only to another node, even while backups are off. */
   readonly isFresh?: boolean;
+  /** Keeps restic from comparing the next fresh copy with a snapshot of another source. */
+  readonly series?: string;
   /** Retention thins only scheduled backups. */
   readonly isScheduled?: boolean;
   /** Reads all files, also those whose size and times have not changed. */
@@ -152,7 +154,7 @@ export class SnapshotStore {
     const upload = (repository: Repository): Promise<string> => {
       const own = isFresh ? [TAGS.draft, TAGS.fresh] : isDraft ? [TAGS.draft] : tags;
       const more = { descriptor: source.descriptor, tags: [...own, ...uploads.map(({ id }) => TAGS.copyOf + id)] };
-      return repository.save(source.parent, source.name, { ...options, ...more, ...(isFresh && { series: "fresh" }) });
+      return repository.save(source.parent, source.name, { ...(isFresh && { series: "fresh" }), ...options, ...more });
     };
     const failures = new Failures(signal);
     const onPeer =

@@ -60,6 +60,7 @@ export const ReplaceRequest = message("ReplaceRequest", {
   isUploaded: bool(7),
   isFailover: bool(8),
   upTo: choice(9, ["Preparing", "Confirming", "Switching"]),
+  isHandOver: bool(10),
 });
 export interface ReplaceRequest extends Infer<typeof ReplaceRequest> {}
 
