@@ -117,7 +117,7 @@ function drain({ seed }: Context): Prepared {
   const node = NODES[seed % NODES.length]!;
   return {
     async run() {
-      await command(["drain", node, "--ignore-daemonsets", "--delete-emptydir-data"]);
+      await command(["drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--yes"]);
       await command(["uncordon", node]);
     },
   };

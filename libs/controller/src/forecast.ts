@@ -68,6 +68,13 @@ export interface Forecast {
     readonly pending?: string | undefined;
     readonly readyAfterSeconds?: number | undefined;
   })[];
+  /** The volumes that a drain moves, by their claims. */
+  readonly volumes: readonly {
+    readonly namespace: string;
+    readonly claim: string;
+    readonly from: string;
+    readonly to: string;
+  }[];
   /** Workloads that have fewer ready pods for some time. A duration is null if that state does not end. */
   readonly unavailable: readonly (OfWorkload & {
     readonly ready: number;

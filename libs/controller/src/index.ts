@@ -44,5 +44,13 @@ export { ServerDirectory, filterServers } from "./server-directory.ts";
 export { type ComponentClients, componentFlags, openComponentClients, runComponent } from "./component-clients.ts";
 export { Leadership } from "./leadership.ts";
 export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";
-export { type DrainEvent, type DrainOptions, drainNode, handOver, podsToDrain, setUnschedulable } from "./drain.ts";
+export {
+  type DrainContext,
+  type DrainEvent,
+  type DrainOptions,
+  drainNode,
+  handOver,
+  podsToDrain,
+  setUnschedulable,
+} from "./drain.ts";
 export { FORECAST_RESOURCES, type Forecast, type ForecastRequest, type WhatIf } from "./forecast.ts";

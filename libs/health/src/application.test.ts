@@ -79,6 +79,12 @@ describe("pods", () => {
     },
   } as Pod;
 
+  const drained = new Map([node("node1", "True", { unschedulable: true }), node("node2")]);
+
+  it("a service that a drain has stopped is down", () => {
+    expect(new World().run(30, { pods: [WEB, unschedulable], nodes: drained }).state).toMatch(/^Down: its database/);
+  });
+
   it("quotes the scheduler without control characters", () => {
     const { state } = new World().run(30, { pods: [WEB, unschedulable] });
     expect(state).toBe('Down: its database is not scheduled: "no room"');
@@ -94,11 +100,7 @@ describe("pods", () => {
     ],
     ["a release", "Starting", { project: project("Verifying"), pods: [WEB, pod("db", "node1", BACKING_OFF)] }],
     ["a restart of the cluster", "Starting", { restartedAt: START, nodes: LOST }],
-    [
-      "a drain",
-      "Starting",
-      { pods: [WEB, unschedulable], nodes: new Map([node("node1", "True", { unschedulable: true }), node("node2")]) },
-    ],
+    ["a drain that leaves a replica without a node", "Healthy", { pods: [WEB, DB, unschedulable], nodes: drained }],
   ])("%s raises no alert", (_, state, change) => {
     const world = new World().run(0).run(140, change);
     expect([world.state, world.begun]).toEqual([state, []]);

@@ -49,9 +49,10 @@ function mayStillServe({ evidence, nodes }: Context, { spec: { nodeName = "" }, 
 }
 
 /** A drained node is expected to restart. It keeps only the pods of DaemonSets. */
-function awaitsDrainedNode({ nodes, timers }: Context, pod: Pod, name: string): boolean {
+function awaitsDrainedNode({ isDraining, nodes, timers }: Context, pod: Pod, name: string): boolean {
   const { spec, status } = nodes.get(name) ?? {};
-  if (!spec?.unschedulable || (pod.spec.nodeName && controllerOf(pod)?.kind !== "DaemonSet")) return false;
+  if (!isDraining || !spec?.unschedulable || (pod.spec.nodeName && controllerOf(pod)?.kind !== "DaemonSet"))
+    return false;
   return !timers.hasPassed(timers.timeOf(findCondition(status, "Ready")?.lastTransitionTime) + MAINTENANCE_MS);
 }
 

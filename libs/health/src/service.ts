@@ -98,8 +98,11 @@ export function failedRunOf({ status }: CronJob, jobs: readonly Job[], now: numb
 function assessReplicas(context: Context, workload: Workload) {
   const { object, pods } = workload;
   const desired = object.kind === "Pod" ? 1 : countsOf(object.kind!, object).wanted;
+  // A drain excuses missing replicas, but not the outage of a service.
+  const isDraining = context.isDraining && (object.kind === "DaemonSet" || pods.some(isPodReady));
+  const ofPods = isDraining === context.isDraining ? context : { ...context, isDraining };
   const byState = Object.groupBy(pods, (pod) => {
-    const state = podState(context, pod);
+    const state = podState(ofPods, pod);
     const seemsToWork = ["serving", "unstable", "unknown"].includes(state);
     return seemsToWork && cannotWrite(context, pod) && isDatabase({ workload }) ? "failing" : state;
   });

@@ -1,7 +1,9 @@
 import {
   NODES,
   type Node,
+  PERSISTENTVOLUMES,
   PODS,
+  type PersistentVolume,
   type Pod,
   type PodStatus,
   findCondition,
@@ -11,10 +13,10 @@ import {
   isPodTerminal,
 } from "@trireme/api";
 import type { MemoryApi } from "@trireme/apiserver";
-import { hasCode, sleepOn } from "@trireme/base";
+import { hasCode, ignoring, sleepOn } from "@trireme/base";
 import { type Bus, heartbeatCodec, heartbeatSubject } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
-import { SERVES_GATE } from "@trireme/contracts";
+import { SERVES_GATE, actingNode, activeReplacementOf, phaseReportOf, recordPatch } from "@trireme/contracts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /**
@@ -48,9 +50,11 @@ export interface AgentsOptions {
 type Step = "startMs" | "runMs" | "stopMs";
 
 const HEARTBEAT_MS = 1000;
+/** The assumed duration of each phase of a move in which a node works. */
+const PHASE_MS = 1000;
 const READINESS = ["ContainersReady", "Ready"];
 
-/** A model of the agents of all nodes: they send heartbeats, and start, complete and stop pods. */
+/** A model of the agents of all nodes: they send heartbeats, start, complete and stop pods, and hand over volumes. */
 export class Agents {
   private readonly options: AgentsOptions;
   private readonly lost = new Set<string>();
@@ -68,6 +72,8 @@ export class Agents {
     for (const node of api.objects(NODES)) if (readinessOf(node) === "Unknown") this.lost.add(node.metadata.name);
     for (const pod of api.objects(PODS)) this.plan(pod.metadata.uid!, pod);
     api.onChange(PODS, ({ before, after }) => this.plan((after ?? before)!.metadata.uid!, after));
+    for (const volume of api.objects(PERSISTENTVOLUMES)) this.handOver(volume).catch(time.fail);
+    api.onChange(PERSISTENTVOLUMES, ({ after }) => void (after && this.handOver(after).catch(time.fail)));
     this.sendHeartbeats().catch(time.fail);
   }
 
@@ -102,6 +108,18 @@ export class Agents {
       }
       await sleepOn(time, HEARTBEAT_MS);
     }
+  }
+
+  /** Reports the present phase of a hand-over as complete. */
+  private async handOver(volume: PersistentVolume): Promise<void> {
+    const { client, time } = this.options;
+    const { name, resourceVersion } = volume.metadata;
+    const { id, isFromCopies, phase, source, volumes } = activeReplacementOf(volume) ?? {};
+    if (source !== "move" || !isFromCopies || volumes?.[0] !== name || !actingNode(volume) || phaseReportOf(volume))
+      return;
+    await sleepOn(time, PHASE_MS);
+    const patch = recordPatch({ resourceVersion }, { report: { id, phase } });
+    await ignoring(["Conflict", "NotFound"], client.resource(PERSISTENTVOLUMES).patch(name, patch));
   }
 
   private plan(uid: string, pod: Pod | undefined): void {

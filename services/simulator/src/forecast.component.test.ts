@@ -1,7 +1,7 @@
 import { type KubeObject, NODES, PODS, resourceForKind } from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
 import { FORECAST_RESOURCES, type Forecast, type WhatIf } from "@trireme/controller";
-import { DEPENDS_ON, FENCED_PODS, LOCAL_PATH_ROOT, NAME_LABEL, formatDependencies } from "@trireme/contracts";
+import { DEPENDS_ON, FENCED_PODS, LOCAL_PATH_ROOT, MAX_LOSS, NAME_LABEL, formatDependencies } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { SimulatedCluster } from "./cluster.ts";
@@ -99,6 +99,19 @@ describe("forecast", { timeout: 120_000 }, () => {
     expect(result.moves).toMatchObject([{ from: "a", pending: expect.stringContaining("0/3 nodes are available") }]);
     expect(result.unavailable).toMatchObject([{ workload: "deployment/large", downSeconds: null }]);
     expect(result.failures).toEqual(["the drain would not complete"]);
+  });
+
+  it("moves a volume with max_loss in a drain, and leaves one without", async () => {
+    const withVolume = (name: string, annotations: object) => {
+      const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+      const volumeClaimTemplates = [{ metadata: { name: "data", annotations }, spec: claim }];
+      return workload("StatefulSet", name, 1, { spec: { volumeClaimTemplates } });
+    };
+    const { predict } = await startCluster(withVolume("files", { [MAX_LOSS]: "2m" }), withVolume("plain", {}));
+    const { failures, unavailable, volumes } = await predict({ ...DRAIN, nodes: ["a", "b"] });
+    expect(volumes).toEqual([{ namespace: "default", claim: "data-files-0", from: "a", to: "c" }]);
+    expect(unavailable).toMatchObject([{ downSeconds: expect.closeTo(12, -1) }, { downSeconds: null }]);
+    expect(failures).toEqual([]);
   });
 
   it("moves the pods that a lost node fences", async () => {

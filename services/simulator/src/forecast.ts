@@ -4,6 +4,7 @@ import {
   type Event,
   type KubeObject,
   NODES,
+  PERSISTENTVOLUMES,
   PODS,
   type Pod,
   STATEFULSETS,
@@ -21,7 +22,7 @@ import {
   type WhatIf,
   podsToDrain,
 } from "@trireme/controller";
-import { fencedPodsOf, fencingPeriodOf, msWhileLeaving } from "@trireme/contracts";
+import { fencedPodsOf, fencingPeriodOf, homeOf, msWhileLeaving } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { SimulatedCluster } from "./cluster.ts";
 import { estimateFrom } from "./estimates.ts";
@@ -66,6 +67,7 @@ async function simulate(time: VirtualTime, { whatIf, objects, nowMs }: ForecastR
   await sleepOn(time, WARM_UP_MS);
   const lost = whatIf.type === "lose" ? whatIf.nodes : [];
   const history = new PodHistory(cluster.api, time, lost);
+  const homes = new Map(cluster.api.objects(PERSISTENTVOLUMES).map((one) => [one.metadata.name, homeOf(one)]));
   const change = new Change(cluster, history);
   change.run(whatIf).catch(time.fail);
   const hasSettled = (): boolean => {
@@ -76,6 +78,11 @@ async function simulate(time: VirtualTime, { whatIf, objects, nowMs }: ForecastR
   while (!hasSettled() && history.seconds < MAX_SECONDS) await sleepOn(time, 1000);
   return {
     moves: history.moves(),
+    volumes: cluster.api.objects(PERSISTENTVOLUMES).flatMap((volume) => {
+      const { name: claim = "", namespace = "" } = volume.spec.claimRef ?? {};
+      const from = homes.get(volume.metadata.name);
+      return from && from !== homeOf(volume) ? { namespace, claim, from, to: homeOf(volume) } : [];
+    }),
     unavailable: history.unavailable(),
     blocked: [...change.blocked.values()].map(({ namespace, pod, reason, seconds }) => ({
       namespace,

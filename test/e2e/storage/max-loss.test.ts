@@ -172,6 +172,38 @@ it("hands over before a shutdown, and lacks no file", LONG, async () => {
   expect(await tri("status")).not.toContain("continues from its copy");
 });
 
+it("moves in a drain, which asks before it stops the service", LONG, async () => {
+  const before = await protectedVolume();
+  const output = await tri(`node drain ${homeOf(before)}`);
+  const home = homeOf(await volume());
+  expect(output).toMatch(new RegExp(`uploads +${homeOf(before)} +${home}\n[^]*volume shop/uploads moved to ${home}\n`));
+  const folder = await continued(before);
+  console.log(`drain: no writes for ${longestPauseIn(folder)} s`);
+  expect(secondsIn(folder)).toEqual(expect.arrayContaining(filesLeftOn(before)));
+
+  const others = MACHINES.filter((name) => name !== homeOf(before)).join(" ");
+  await expect(tri(`node drain ${others}`)).rejects.toThrow("The drain stops app of shop until `tri node uncordon");
+  expect((await json(`node ${home}`)).spec.unschedulable).toBeUndefined();
+  await tri(`node drain ${others} --yes`);
+  await within(SLOW_MS, "the status says Down", () => expect(tri("status")).rejects.toThrow(/shop +Down/));
+  await tri(`node uncordon ${MACHINES.join(" ")}`);
+});
+
+it("stops a drain whose move fails, and keeps the service running", LONG, async () => {
+  const home = homeOf(await protectedVolume());
+  const blockers = MACHINES.filter((name) => name !== home).map((name) => join(HOSTS, name, "local-path/_set-aside"));
+  await must("sh", [
+    "-ec",
+    'for path; do rm -rf "$path"; mkdir -p "${path%/*}"; touch "$path"; done',
+    "sh",
+    ...blockers,
+  ]);
+  await expect(tri(`node drain ${home}`)).rejects.toThrow("volume shop/uploads has not moved");
+  for (const path of blockers) rmSync(path);
+  expect(homeOf(await protectedVolume())).toBe(home);
+  await tri(`node uncordon ${home}`);
+});
+
 it("takes a last copy before a shutdown if no node can take over, and waits for its node", LONG, async () => {
   const before = await protectedVolume();
   const home = homeOf(before);

@@ -1,7 +1,7 @@
 import { type Node, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import { isMember, isPrimary } from "@trireme/contracts";
-import { type ClusterObjects, clusterOf, schedule } from "@trireme/scheduling";
+import { isMember, isPinned, isPrimary, maxLossOf } from "@trireme/contracts";
+import { type ClusterObjects, boundVolumesOf, clusterOf, schedule } from "@trireme/scheduling";
 
 /** What a drain does to one pod. `to` is the node of its replacement; without one, `note` says what happens instead. */
 export interface Move {
@@ -26,6 +26,9 @@ export function previewDrain(objects: ClusterObjects, node: Node): Move[] {
       const note = `${isPrimary(pod) ? "A standby takes over. " : ""}Waits for this node; its database lacks a standby.`;
       return { pod, note, isLost: false };
     }
+    const local = boundVolumesOf(pod, objects.volumes ?? []).filter(isPinned);
+    if (local.length > 0 && local.every(maxLossOf))
+      return { pod, note: "Moves with its volumes, if another node can run it.", isLost: false };
     const { nodeName: _, ...spec } = pod.spec;
     const replacement: Pod = { metadata: pod.metadata, spec };
     const result = schedule(cluster, replacement, prng);

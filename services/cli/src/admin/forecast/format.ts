@@ -1,7 +1,15 @@
 import type { Forecast } from "@trireme/controller";
 import { formatTable } from "../../shared/table.ts";
 
-export function formatForecast({ moves, unavailable, blocked, failures, warnings, seconds }: Forecast): string {
+export function formatForecast({
+  moves,
+  volumes,
+  unavailable,
+  blocked,
+  failures,
+  warnings,
+  seconds,
+}: Forecast): string {
   const pending = moves.flatMap((one) =>
     one.pending === undefined ? [] : [`${one.workload} (${one.namespace}): ${one.pending}`],
   );
@@ -18,6 +26,11 @@ export function formatForecast({ moves, unavailable, blocked, failures, warnings
         one.to ?? (one.pending === undefined ? "<not replaced>" : "<pending>"),
         one.readyAfterSeconds === undefined ? "-" : duration(one.readyAfterSeconds),
       ]),
+    ),
+    table(
+      "Volumes",
+      ["NAMESPACE", "VOLUME", "FROM", "TO"],
+      volumes.map((one) => [one.namespace, one.claim, one.from, one.to]),
     ),
     table(
       "Availability",

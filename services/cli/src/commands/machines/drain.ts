@@ -1,8 +1,27 @@
-import { NODES, type Node, PODS, type Pod, controllerOf, isPodReady, keyOf } from "@trireme/api";
+import {
+  NODES,
+  type Node,
+  PERSISTENTVOLUMES,
+  PODS,
+  type PersistentVolume,
+  type Pod,
+  controllerOf,
+  isPodReady,
+  keyOf,
+} from "@trireme/api";
 import { errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "@trireme/controller";
-import { isMember, isPrimary, standbysNameOf } from "@trireme/contracts";
+import {
+  type DrainContext,
+  type DrainEvent,
+  type DrainOptions,
+  type Forecast,
+  drainNode,
+  handOver,
+  podsToDrain,
+  setUnschedulable,
+} from "@trireme/controller";
+import { claimKeyOf, homeOf, isMember, isPrimary, standbysNameOf } from "@trireme/contracts";
 import { awaitsNode } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../shared/access/duration.ts";
@@ -11,6 +30,7 @@ import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { formatForecast } from "../../admin/forecast/format.ts";
 import { runForecast } from "../../admin/forecast/run.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
+import { confirm } from "../options/confirm.ts";
 
 export interface NodeOptions extends AccessOptions {
   readonly selector?: string;
@@ -23,6 +43,7 @@ interface CordonOptions extends NodeOptions {
 interface DrainFlags extends CordonOptions, DrainOptions {
   readonly timeout?: number;
   readonly simulate: boolean;
+  readonly yes: boolean;
 }
 
 export function drainCommands(): Command[] {
@@ -30,12 +51,13 @@ export function drainCommands(): Command[] {
     cordonCommand("cordon").description("mark nodes as unschedulable"),
     cordonCommand("uncordon").description("mark nodes as schedulable"),
     withDrainOptions(new Command("drain"))
-      .description("show where the pods of nodes will go, then cordon the nodes and evict the pods")
+      .description("show where the pods of nodes will go, then cordon the nodes, move volumes and evict the pods")
       .addOption(dryRunOption())
       .option("--timeout <duration>", "maximum time to wait; 0 means no limit", (text) =>
         /^0s?$/.test(text) ? Infinity : parseDuration(text),
       )
       .option("--no-simulate", "do not show the simulation first")
+      .option("-y, --yes", "do not ask for confirmation if a service must stop", false)
       .action((names: string[], options: DrainFlags) =>
         onNodes(names, options, (client, nodes) => drain(client, nodes, options)),
       ),
@@ -120,21 +142,20 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
     if (!options.disableEviction) problems.push(...(await neededMembers(client, pods)));
     if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was changed" });
   }
-  try {
-    if (options.simulate) print(formatForecast(await runForecast(client, { type: "drain", nodes, options })));
-  } catch (thrown) {
-    // Tolerate Forbidden: the simulation lists the whole cluster, which needs more permissions than the drain.
-    if (!hasCode(thrown, "Forbidden")) throw thrown;
-    process.stderr.write(`warning: skipping the simulation: ${errorFrom(thrown).message}\n`);
-  }
-  await cordon(client, nodes, "cordon", options);
   const isDryRun = options.dryRun !== "none";
+  const mayAsk = !options.yes && !isDryRun;
+  const forecast = options.simulate || mayAsk ? await simulate(client, nodes, options) : undefined;
+  const stopped = forecast ? stoppedServices(forecast) : [];
+  if (mayAsk && stopped.length > 0)
+    await confirm(`The drain stops ${stopped.join(", ")} until \`tri node uncordon ${nodes.join(" ")}\`.`);
+  await cordon(client, nodes, "cordon", options);
   const state = `the drain stops, and evicted pods start elsewhere; repeat it, or run \`tri node uncordon ${nodes.join(" ")}\``;
   using _state = announceOnInterrupt(state);
   const deadline = Date.now() + (options.timeout ?? Infinity);
   const context = { client, now: Date.now, sleep, deadline, report: (event: DrainEvent) => print(describe(event)) };
   for (const node of nodes) {
     try {
+      if (!isDryRun && !options.podSelector) await moveVolumes(context, node, forecast, options);
       if (!isDryRun) await drainNode(context, node, options);
     } catch (cause) {
       if (!hasCode(cause, "Timeout")) throw cause;
@@ -142,6 +163,54 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
       throw cliError("not-ready", errorFrom(cause).message, { place: `node/${node}`, fix });
     }
     print(`node/${node} drained${isDryRun ? " (dry run)" : ""}`);
+  }
+}
+
+async function simulate(client: ApiClient, nodes: string[], options: DrainFlags): Promise<Forecast | undefined> {
+  try {
+    const forecast = await runForecast(client, { type: "drain", nodes, options });
+    if (options.simulate) print(formatForecast(forecast));
+    return forecast;
+  } catch (thrown) {
+    // Tolerate Forbidden: the simulation lists the whole cluster, which needs more permissions than the drain.
+    if (!hasCode(thrown, "Forbidden")) throw thrown;
+    process.stderr.write(`warning: skipping the simulation: ${errorFrom(thrown).message}\n`);
+    return undefined;
+  }
+}
+
+/** Returns the workloads that lose all their ready pods, and whose new pods get no node. */
+function stoppedServices({ moves, unavailable }: Forecast): string[] {
+  return unavailable.flatMap(({ downSeconds, namespace, workload }) => {
+    const isPending = moves.some((one) => one.pending && one.namespace === namespace && one.workload === workload);
+    return downSeconds === null && isPending ? `${workload.split("/")[1]} of ${namespace}` : [];
+  });
+}
+
+/** Throws if a volume has stayed against the forecast, since the user has not agreed to stop its service. */
+async function moveVolumes(
+  context: DrainContext,
+  node: string,
+  forecast: Forecast | undefined,
+  { yes }: DrainFlags,
+): Promise<void> {
+  const expected = (forecast?.volumes ?? []).filter(({ from }) => from === node);
+  for (const { claim, namespace } of expected) print(`moving volume ${namespace}/${claim}`);
+  await handOver(context, node);
+  if (expected.length === 0) return;
+  const { items } = await context.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
+  for (const { claim, namespace } of expected) {
+    const key = `${namespace}/${claim}`;
+    const volume = items.find((one) => claimKeyOf(one) === key && one.status?.phase === "Bound");
+    if (volume === undefined) continue;
+    if (homeOf(volume) !== node) print(`volume ${key} moved to ${homeOf(volume)}`);
+    else if (yes) print(`volume ${key} has not moved`);
+    else {
+      throw cliError("copy-failed", `volume ${key} has not moved, so the drain would stop its service`, {
+        place: `node/${node}`,
+        fix: `the node stays cordoned; see \`tri events --types warning -p ${namespace}\`, and repeat the command. With --yes, it stops the service`,
+      });
+    }
   }
 }
 
