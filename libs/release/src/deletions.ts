@@ -1,5 +1,13 @@
 /** What a release deletes, and when. */
-import { type Ingress, type KubeObject, type PodSpec, type ProjectSpec, type Service, podSpecOf } from "@trireme/api";
+import {
+  type Deployment,
+  type Ingress,
+  type KubeObject,
+  type PodSpec,
+  type ProjectSpec,
+  type Service,
+  podSpecOf,
+} from "@trireme/api";
 import { type Member, type ProjectVersion, isConverted, orphansOf, usedBy } from "@trireme/compose";
 import {
   INGRESS_BINDINGS,

@@ -72,7 +72,11 @@ it.each([
   ],
   ...[0, 1, 2].map((parallelism) => {
     const old = `${SERVER}, scale: 2, deploy: {update_config: {order: stop-first, parallelism: ${parallelism}}}`;
-    return [old, `${old}, command: a`, `command changed | ${parallelism === 1 ? SMOOTH : "restarts; visitors wait up to 30 s"}`];
+    return [
+      old,
+      `${old}, command: a`,
+      `command changed | ${parallelism === 1 ? SMOOTH : "restarts; visitors wait up to 30 s"}`,
+    ];
   }),
   [SERVER, "expose: [80]", `stays ended after an error, since it has no \`restart\` | ${SMOOTH}`],
   [SERVER, `${GLOBAL}, expose: [80]`, "mode replicated -> global | restarts, with downtime"],
