@@ -246,6 +246,15 @@ function withFlaw(draw: Draw, first: Version, corrected: Version): Version {
   return { ...corrected, [name]: { ...service, flaw } };
 }
 
+/** Beyond the seeds that campaigns draw. */
+const REDRAW_STEP = 1_000_000;
+
+/** Whether a version has a volume that another one lacks. */
+function hasOtherVolume(version: Version, other: Version): boolean {
+  const known = new Set(Object.values(other).map(({ volume }) => volume));
+  return Object.values(version).some(({ volume }) => volume !== undefined && !known.has(volume));
+}
+
 /** Returns a pair with one to three edits. Consecutive seeds begin with each kind of edit in turn. */
 export function drawPair(seed: number, place: Place): Pair {
   const draw = new Draw(seed, place);
@@ -259,6 +268,9 @@ export function drawPair(seed: number, place: Place): Pair {
     if (more === 0) break;
     edits.push(draw.oneOf(...kinds.filter((one) => !edits.includes(one) && targetsOf(one, corrected).length > 0)));
   }
+  // `tri up` refuses that, since it looks like a rename that leaves the data behind.
+  if (hasOtherVolume(first, corrected) && hasOtherVolume(corrected, first))
+    return drawPair(seed + kinds.length * REDRAW_STEP, place);
   const second = draw.chance(0.45) ? withFlaw(draw, first, corrected) : corrected;
   return { first, second, corrected, edits, keepsFailure: draw.chance(0.25), idleMs: draw.prng.int(0, 10_000) };
 }
