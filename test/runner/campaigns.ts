@@ -81,6 +81,7 @@ export const IN_ROTATION = {
     "failures/full-store",
     "failures/images",
     "failures/silence",
+    "failures/spread",
     "failures/wrong-clock",
     "observability/faults",
     "observability/health",
