@@ -84,8 +84,13 @@ it("resets idle and retransmitting connections with the pods of a lost node, and
   ]);
 });
 
-it("resets the connections through a Service to its former primary, which is frozen, and no others", async () => {
+it("resets the other end of such a connection once its node has returned", async () => {
   peer.run("nft delete table ip cut");
+  await peer.call("send");
+  await expect.poll(() => peer.call("state"), { timeout: 10_000 }).toMatchObject({ resets: 1 });
+});
+
+it("resets the connections through a Service to its former primary, which is frozen, and no others", async () => {
   for (const host of [SERVICE, REMOTE_POD]) await pod.call("connect", host);
   await client.call("connect", PUBLISHED);
   const addresses = [{ ip: SERVICE }, { ip: PUBLISHED, port: 80 }];

@@ -112,6 +112,7 @@ function renderConnection({ dialed, isLost, near }: Connection, index: number): 
 /** Runs the commands after creating the table and removing the previous batch. The sets keep their elements. */
 async function apply(commands: readonly string[]): Promise<void> {
   const socket = "ipv4_addr . inet_service";
+  const lost = "ip saddr . tcp sport . ip daddr . tcp dport @lost";
   const base = [
     `add table ${TABLE}`,
     `add set ${TABLE} lost { type ${socket} . ${socket}; timeout ${EXPIRY}; }`,
@@ -122,7 +123,8 @@ async function apply(commands: readonly string[]): Promise<void> {
     ...["prerouting", "output"].flatMap((hook) => [
       `add chain ${TABLE} ${hook} { type filter hook ${hook} priority mangle; }`,
       `flush chain ${TABLE} ${hook}`,
-      `add rule ${TABLE} ${hook} ip saddr . tcp sport . ip daddr . tcp dport @lost reject with tcp reset`,
+      // A reset passes, since it ends the other half of the connection if the peer returns.
+      `add rule ${TABLE} ${hook} ${lost} tcp flags & rst == 0 reject with tcp reset`,
       `add rule ${TABLE} ${hook} ct state new tcp flags & syn == 0 ip daddr @booted reject with tcp reset`,
     ]),
   ];
