@@ -101,8 +101,19 @@ export {
   wildcardOf,
 } from "./ingress/text.ts";
 export * from "./ingress/web-interface.ts";
+export { deathPatch, isNodeDead, unknownConditions } from "./nodes/death.ts";
 export * from "./nodes/fencing.ts";
 export * from "./nodes/images-missing.ts";
+export {
+  type DiskFault,
+  type MachineStatus,
+  type MonitorMessage,
+  type MonitorQuery,
+  type MonitorResponse,
+  PINGS,
+  PROBE_MS,
+  parseMonitorMessage,
+} from "./nodes/monitor-protocol.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";
 export {

@@ -1,8 +1,8 @@
 import { EXCLUDED_FROM_LOAD_BALANCERS, type Node } from "@trireme/api";
+import type { MachineStatus } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { World, deployment, node, pod, project, route } from "../testing/world.ts";
 import type { Evidence } from "./facts.ts";
-import type { MachineStatus } from "./monitor-protocol.ts";
 
 const DAY_MS = 86_400_000;
 const WELL: MachineStatus = { down: [], restarting: [], hasPods: true };

@@ -1,7 +1,7 @@
 /** The findings from the monitors of all machines: disks, clocks, processes, and the paths between nodes. */
 import { type Alert, NODE_LEASE_MS } from "@trireme/api";
+import type { DiskFault, MachineStatus } from "@trireme/contracts";
 import type { ClusterFacts, Context, Evidence, Finding } from "./facts.ts";
-import type { DiskFault, MachineStatus } from "./monitor-protocol.ts";
 import { isLost } from "./pod.ts";
 import { listed } from "./text.ts";
 

@@ -14,9 +14,8 @@ import type {
   ProjectClone,
   ReplicaSet,
 } from "@trireme/api";
-import type { ClusterStatus } from "@trireme/contracts";
+import type { ClusterStatus, MachineStatus } from "@trireme/contracts";
 import type { LaterChange } from "./changes/later-changes.ts";
-import type { MachineStatus } from "./monitor-protocol.ts";
 import type { Grade, Visit } from "./site.ts";
 import type { Timers } from "./timers.ts";
 

@@ -14,15 +14,6 @@ export {
   type ServerSample,
 } from "./facts.ts";
 export { HELM_RELEASE, applicationNameOf, applicationsOf } from "./grouping.ts";
-export {
-  type DiskFault,
-  type MachineStatus,
-  type MonitorMessage,
-  type MonitorQuery,
-  type MonitorResponse,
-  PINGS,
-  parseMonitorMessage,
-} from "./monitor-protocol.ts";
 export { releaseKeyOf } from "./probation.ts";
 export { suspectRelease } from "./release.ts";
 export { type Memory, decideReport } from "./report.ts";

@@ -1,9 +1,8 @@
 import { HOSTNAME_LABEL, type KubeObject, type PersistentVolume, type Pod } from "@trireme/api";
-import { MEMBER_STATUS, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
+import { MEMBER_STATUS, type MachineStatus, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { BACKING_OFF, CREATING, World, at, deployment, node, pod, project } from "../testing/world.ts";
 import { statusFindings } from "./evidence.ts";
-import type { MachineStatus } from "./monitor-protocol.ts";
 
 const annotations = { [REPLICATED_CLAIM]: "data" };
 const spec = { replicas: 3, template: { metadata: { annotations }, spec: { containers: [] } } };

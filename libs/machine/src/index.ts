@@ -197,3 +197,6 @@ export {
 } from "./address.ts";
 export { storeChannel } from "./join/store-channel.ts";
 export type { RestoreBase } from "./unchanged-files.ts";
+export type { Reachability, Watched } from "./liveness/failure-detector.ts";
+export { isKernelSilent } from "./liveness/kernel-probe.ts";
+export { watchMachines } from "./liveness/watch-machines.ts";

@@ -69,6 +69,7 @@ import { ResourceMetrics } from "./http/resource-metrics.ts";
 import { type Authorize, RouteTable } from "./http/routes.ts";
 import { HttpsServer } from "./http/server.ts";
 import type { RequestPipeline } from "./pipeline/pipeline.ts";
+import { DeadMachines } from "./relay/dead-machines.ts";
 import { DefinitionCleanup } from "./relay/definition-cleanup.ts";
 import { EventExpiry } from "./relay/event-expiry.ts";
 import { Relay } from "./relay/relay.ts";
@@ -98,6 +99,8 @@ const DRAIN_NOTICE_MS = 600;
 const DRAIN_MS = 5000;
 
 export interface ApiserverDeps extends Pick<ClusterStatusParts, "isNatsUp" | "knownServers"> {
+  /** Whether the machines run monitors, with which this server detects their death. */
+  readonly hasMonitors?: boolean;
   readonly store: StoreClient;
   /** Opens a connection to this server's member of the store, for its status. `store` may fail over to another. */
   readonly connectOwnMember?: () => Pick<StoreClient, "status" | "close">;
@@ -434,6 +437,7 @@ function createTasks(
           startable(() => usage.subscribe(bus, registry)),
           new Relay({ pipeline, cache, bus, clock, log, metrics: registry, name, resources: RELAYED }),
         ]),
+    ...(deps.hasMonitors ? [new DeadMachines({ pipeline, cache, address: config.address, clock, log })] : []),
     new ServerList({ pipeline, cache, reads, clock, log, name, restPort, onRemoved }),
   ];
 }

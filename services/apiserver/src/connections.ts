@@ -23,7 +23,10 @@ export async function connectApiserver(
   config: ApiserverConfig,
   log: Logger,
   more: Partial<
-    Pick<ApiserverDeps, "isNatsUp" | "metricsEndpoints" | "pruneOffSite" | "sockets" | "startGateway" | "store">
+    Pick<
+      ApiserverDeps,
+      "hasMonitors" | "isNatsUp" | "metricsEndpoints" | "pruneOffSite" | "sockets" | "startGateway" | "store"
+    >
   > = {},
 ): Promise<ConnectedApiserver> {
   await applyRotation(config.pkiDir);

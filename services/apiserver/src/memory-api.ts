@@ -11,6 +11,7 @@ import { toDeletionOptions } from "./pipeline/deletion-options.ts";
 import type { RequestPipeline } from "./pipeline/pipeline.ts";
 import { parseFence } from "./registry/fence.ts";
 import type { WatchSession } from "./registry/watch-session.ts";
+import { recordDeath } from "./relay/dead-machines.ts";
 import { Relay } from "./relay/relay.ts";
 import type { Caller, ListOptions, PatchOptions } from "./request/request.ts";
 import type { User } from "./request/user.ts";
@@ -44,6 +45,8 @@ export interface MemoryApi {
   call(request: MemoryRequest): Promise<unknown>;
   /** Watches the objects that a list request selects. */
   watch(request: MemoryRequest): Promise<WatchSession>;
+  /** Records the verdict that the machine `name` is dead, as a server does. */
+  recordDeath(name: string): Promise<void>;
   objects<T extends KubeObject>(resource: Resource<T>): T[];
   onChange<T extends KubeObject>(resource: Resource<T>, listener: (change: ObjectChange<T>) => void): void;
 }
@@ -110,6 +113,7 @@ export async function startMemoryApi(options: MemoryApiOptions): Promise<MemoryA
     },
     call: (request) => execute(pipeline, request),
     watch: (request) => pipeline.watch(callerOf(request), request, request.body as ListOptions),
+    recordDeath: (name) => recordDeath(pipeline, cache, name, clock.now()),
     objects: (resource) => Array.from(cache.of(resource).range(""), ({ object }) => object as never),
     onChange(resource, listener) {
       cache.subscribe(resource, {

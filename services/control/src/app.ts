@@ -61,6 +61,7 @@ export async function createControl(
     isNatsUp: async () =>
       config.natsUrls.length === 0 || (await readVarz(config.natsMonitorHost, config.natsMonitorPort)) !== undefined,
     ...(hostDir !== undefined && {
+      hasMonitors: true,
       startGateway: () =>
         startBackupJob(hostDir, { type: "serve", address: config.address, port: BACKUP_GATEWAY_PORT }),
       pruneOffSite: (prune, _, signal) => runBackupJob(hostDir, { type: "prune", ...prune }, signal),

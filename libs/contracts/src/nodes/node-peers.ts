@@ -1,4 +1,5 @@
 import { EXCLUDED_FROM_LOAD_BALANCERS, type Node, WIREGUARD_KEY } from "@trireme/api";
+import { NODE_DEAD } from "./death.ts";
 
 /** Returns the field selector for all other nodes. With it, a node receives only the {@link peerView} of each. */
 export function otherNodesSelector(node: string): string {
@@ -6,7 +7,7 @@ export function otherNodesSelector(node: string): string {
 }
 
 /**
- * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, boot ID, readiness and the
+ * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, boot ID, readiness, death and the
  * exclusion from load balancers. Each change of these fields is sent to all nodes, so add none that changes
  * periodically.
  */
@@ -16,7 +17,9 @@ export function peerView({ metadata, spec, status }: Node): Node {
     labels: { [EXCLUDED_FROM_LOAD_BALANCERS]: "" },
   };
   const shared = Object.entries(annotations).filter(([key]) => key === WIREGUARD_KEY);
-  const conditions = status?.conditions?.flatMap(({ type, status }) => (type === "Ready" ? { type, status } : []));
+  const conditions = status?.conditions?.flatMap(({ reason, status, type }) =>
+    type === "Ready" ? { type, status, ...(reason === NODE_DEAD && { reason }) } : [],
+  );
   return {
     apiVersion: "v1",
     kind: "Node",

@@ -1,7 +1,8 @@
 import { type Node, internalIpv4, isNodeReady, parseIpv4Cidr } from "@trireme/api";
 import type { Clock } from "@trireme/base";
+import { isNodeDead } from "@trireme/contracts";
 import { type Cri, PodSandboxState } from "@trireme/cri";
-import { probePort } from "@trireme/system";
+import { isKernelSilent } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { NodeCache } from "../cluster/informers.ts";
 import {
@@ -12,8 +13,6 @@ import {
   sweepConnections,
 } from "./network/half-open.ts";
 
-/** The ports of the agent and of DNS. One would not do: the backlog of a frozen process fills, and then drops SYNs. */
-const PORTS = [10_250, 53];
 /** Enough for three SYNs. */
 const SILENCE_MS = 4000;
 /** The pause between the probes of a node that is not ready doubles within these bounds. */
@@ -48,7 +47,8 @@ export function isDead(node: Node | undefined, isSilent: boolean, wasDead: boole
 
 /**
  * Resets the connections with the pods of a node that is not ready and whose kernel does not respond. Either sign alone
- * would end working connections: a busy node misses heartbeats, and a short partition drops probes.
+ * would end working connections: a busy node misses heartbeats, and a short partition drops probes. A node that its
+ * peers have declared dead has both signs. Any other is probed from here, since two machines reach no verdict.
  */
 export class LostNodes {
   private readonly options: LostNodesOptions;
@@ -103,7 +103,9 @@ export class LostNodes {
   private onNode(node: Node, old: Node | undefined, isDeleted: boolean): void {
     const { clock, node: own, nodes } = this.options;
     const { name } = node.metadata;
-    this.updateDead(name, isDeleted ? undefined : node, false);
+    const hasVerdict = name !== own && isNodeDead(node);
+    this.updateDead(name, isDeleted ? undefined : node, hasVerdict);
+    if (hasVerdict && !(old && isNodeDead(old))) this.request([node], true);
     if (name !== own && (isDeleted || !isNodeReady(node)) && !this.probed.has(name)) void this.probe(node);
     if (old === undefined || !hasReturned(old, node)) return;
     // While this node was lost, the others have reset their ends.
@@ -118,8 +120,7 @@ export class LostNodes {
     const address = internalIpv4(node);
     if (address === undefined || this.stopped) return;
     this.probed.add(name);
-    const states = await Promise.all(PORTS.map((port) => probePort(address, port, SILENCE_MS)));
-    const isSilent = states.every((state) => state === "silent");
+    const isSilent = (await isKernelSilent(address, SILENCE_MS)) === true;
     const current = nodes.get("", name);
     this.updateDead(name, current, isSilent);
     if (isSilent && !wasSilent && !(current && isNodeReady(current))) this.request([node], true);

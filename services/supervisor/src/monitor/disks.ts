@@ -1,7 +1,7 @@
 import { constants } from "node:fs";
 import { stat, statfs, writeFile } from "node:fs/promises";
 import { type Clock, ignoring } from "@trireme/base";
-import type { DiskFault, MachineStatus } from "@trireme/health";
+import type { DiskFault, MachineStatus } from "@trireme/contracts";
 
 /** The folders of a data directory that may have disks of their own. `run` stands for the directory itself. */
 const FOLDERS = ["run", "store", "local-path", "containerd"];

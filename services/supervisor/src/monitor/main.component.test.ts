@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { MONITOR_PORT } from "@trireme/api";
-import { type MonitorMessage, PINGS, parseMonitorMessage } from "@trireme/health";
+import { type MonitorMessage, PINGS, parseMonitorMessage } from "@trireme/contracts";
 import { processIdOf, writePidFile } from "@trireme/machine";
 import { startProgram } from "@trireme/system";
 import { expect, it, onTestFinished } from "vitest";

@@ -12,22 +12,24 @@ import {
   untilNextPeriod,
 } from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
-import { parseMonitorMessage } from "@trireme/health";
+import { PROBE_MS, parseMonitorMessage } from "@trireme/contracts";
 import {
   POD_BRIDGE,
   isAlive,
-  isAnnounced,
   isAllowedSource,
+  isAnnounced,
   isCpuStarved,
+  isKernelSilent,
   isWanted,
   knownServers,
-  readHostFile,
   readAllowList,
+  readHostFile,
   readPidFile,
   watchAllowList,
 } from "@trireme/machine";
 import { readSpec } from "../supervisor.ts";
 import { DiskProbe } from "./disks.ts";
+import { sharedProbes } from "./probes.ts";
 import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
 import { proxyResponds } from "./proxy.ts";
 import { Responder } from "./responder.ts";
@@ -82,6 +84,8 @@ const responder = new Responder({
   }),
   isServer: (from) => from === address || from.startsWith("127.") || servers.some((one) => one.address === from),
   isInPodNetwork: (peer) => ipv4Contains(podCidr, parseIpv4(peer)!),
+  isMachine: (one) => allowed.machines.some((machine) => machine === one),
+  probe: sharedProbes(clock, (one) => isKernelSilent(one, PROBE_MS)),
   isAnnounced,
   // A datagram that cannot be sent is lost, which is the evidence.
   send: (message, to, port = MONITOR_PORT) => socket.send(JSON.stringify(message), port, to, () => undefined),

@@ -1,4 +1,4 @@
-import { type MonitorMessage, PINGS, parseMonitorMessage } from "@trireme/health";
+import { type MonitorMessage, PINGS, parseMonitorMessage } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
 import { Responder } from "./responder.ts";
@@ -26,6 +26,8 @@ function responder() {
     isAnnounced: () => false,
     status: () => ({ down: [], restarting: [], hasPods: true }),
     isServer: (address) => address === "server",
+    isMachine: (address) => address.startsWith("192.") || address === "server",
+    probe: async (address) => (address === "192.0.2.3" ? undefined : address !== "192.0.2.2"),
     isInPodNetwork: (address) => address.startsWith("10."),
     send(message, address) {
       sent.push(parseMonitorMessage(JSON.stringify(message))!);
@@ -38,19 +40,19 @@ function responder() {
     one.receive({ type: "query", id, peers, previous }, from, 1);
     return sent.splice(0);
   };
-  return query;
+  return { one, query, sent };
 }
 
 it("counts the pongs of each peer, and pings once for a repeated query", () => {
-  const query = responder();
+  const { query } = responder();
   query("a", ["10.0.0.1", "10.0.0.2"]);
   expect(query("a", ["10.0.0.1", "10.0.0.2"])).toHaveLength(1);
   expect(query("b", [], "a")).toMatchObject([{ id: "b", time: 7, pongs: [PINGS.count, 0] }]);
 });
 
 it("responds only to servers, and pings only the pod network", () => {
-  expect(responder()("a", ["10.0.0.1"], undefined, "stranger")).toEqual([]);
-  expect(responder()("a", ["192.0.2.1"])).toMatchObject([{ type: "response" }]);
+  expect(responder().query("a", ["10.0.0.1"], undefined, "stranger")).toEqual([]);
+  expect(responder().query("a", ["192.0.2.1"])).toMatchObject([{ type: "response" }]);
 });
 
 it.each([
@@ -59,4 +61,21 @@ it.each([
   '{"type":"response","id":"a","time":1,"status":{"down":["`reboot`"],"restarting":[],"hasPods":true}}',
 ])("rejects %s", (text) => {
   expect(parseMonitorMessage(text)).toBeUndefined();
+});
+
+it("probes a machine only for another machine, and reports no probe that has failed locally", async () => {
+  const { one, sent } = responder();
+  const requests = [
+    ["dead", "192.0.2.1", "server"],
+    ["alive", "192.0.2.2", "server"],
+    ["failed", "192.0.2.3", "server"],
+    ["of-pod", "192.0.2.1", "10.0.0.1"],
+    ["to-stranger", "198.51.100.1", "server"],
+  ] as const;
+  for (const [id, address, from] of requests) one.receive({ type: "probe", id, address }, from, 1);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(sent).toEqual([
+    { type: "probed", id: "dead", isSilent: true },
+    { type: "probed", id: "alive", isSilent: false },
+  ]);
 });

@@ -1,5 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { type MachineStatus, type MonitorMessage, type MonitorQuery, PINGS } from "@trireme/health";
+import { type MachineStatus, type MonitorMessage, type MonitorQuery, PINGS } from "@trireme/contracts";
 
 export interface ResponderOptions {
   readonly status: () => MachineStatus;
@@ -7,6 +7,10 @@ export interface ResponderOptions {
   readonly isServer: (address: string) => boolean;
   /** Whether an address may be pinged. */
   readonly isInPodNetwork: (address: string) => boolean;
+  /** Whether an address may request a probe, and may be probed. */
+  readonly isMachine: (address: string) => boolean;
+  /** Returns whether a machine's kernel ignores connections, or undefined if the probe itself fails. Never rejects. */
+  readonly probe: (address: string) => Promise<boolean | undefined>;
   readonly isAnnounced: (address: string) => boolean;
   /** Sends to the monitor at `address`, or to `port` there. */
   readonly send: (message: MonitorMessage, address: string, port?: number) => void;
@@ -15,12 +19,15 @@ export interface ResponderOptions {
 
 /** The current and the previous query, of two leaders. */
 const MAX_ROUNDS = 4;
+/** Requests for probes that wait for their results. Each watching process sends one every two seconds for a machine. */
+const MAX_WAITING = 2048;
 
 /** Responds to the datagrams of servers and other monitors. */
 export class Responder {
   private readonly options: ResponderOptions;
   /** The pongs for recent queries, by the ids of their pings. The id of a query stays secret from peers. */
   private rounds: { readonly query: string; readonly pongs: Map<string, number> }[] = [];
+  private waiting = 0;
 
   constructor(options: ResponderOptions) {
     this.options = options;
@@ -36,10 +43,20 @@ export class Responder {
     if (message.type === "pong") {
       for (const { pongs } of this.rounds) if (pongs.has(id)) pongs.set(id, pongs.get(id)! + 1);
     }
+    if (message.type === "probe") void this.probe(id, message.address, address, port);
     if (message.type !== "query" || !isServer(address)) return;
     const pongs = this.rounds.find(({ query }) => query === message.previous)?.pongs;
     send({ type: "response", id, time: now(), status: status(), pongs: pongs && [...pongs.values()] }, address, port);
     this.ping(message);
+  }
+
+  private async probe(id: string, suspect: string, sender: string, port: number): Promise<void> {
+    const { isMachine, probe, send } = this.options;
+    if (!isMachine(sender) || !isMachine(suspect) || this.waiting >= MAX_WAITING) return;
+    this.waiting += 1;
+    const isSilent = await probe(suspect);
+    this.waiting -= 1;
+    if (isSilent !== undefined) send({ type: "probed", id, isSilent }, sender, port);
   }
 
   private ping({ id, peers }: MonitorQuery): void {

@@ -1,6 +1,6 @@
 import { existsSync, statSync } from "node:fs";
 import { pollUntil, sleep } from "@trireme/base";
-import type { MachineStatus } from "@trireme/health";
+import type { MachineStatus } from "@trireme/contracts";
 import {
   type ExcessWeight,
   type HostFile,

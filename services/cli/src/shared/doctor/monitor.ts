@@ -3,7 +3,8 @@ import { createSocket } from "node:dgram";
 import { HEALTHREPORTS, type HealthReport, MONITOR_PORT } from "@trireme/api";
 import { ignoring, pollUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { CLUSTER_NAMESPACE, EVIDENCE_TYPES, type MachineStatus, parseMonitorMessage } from "@trireme/health";
+import { type MachineStatus, parseMonitorMessage } from "@trireme/contracts";
+import { CLUSTER_NAMESPACE, EVIDENCE_TYPES } from "@trireme/health";
 import { type CheckResult, fail } from "./result.ts";
 
 const QUERY = { intervalMs: 100, timeoutMs: 5_000 };

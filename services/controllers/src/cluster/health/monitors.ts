@@ -10,7 +10,8 @@ import {
   parseIpv4Cidr,
 } from "@trireme/api";
 import { untilNextPeriod } from "@trireme/base";
-import { type Evidence, parseMonitorMessage } from "@trireme/health";
+import { parseMonitorMessage } from "@trireme/contracts";
+import type { Evidence } from "@trireme/health";
 import type { ControllerContext } from "../../shared/context.ts";
 import { ROUND_MS, Survey, type SurveyedMachine } from "./survey.ts";
 

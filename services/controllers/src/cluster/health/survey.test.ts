@@ -1,4 +1,4 @@
-import { PINGS } from "@trireme/health";
+import { PINGS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { ROUND_MS, Survey } from "./survey.ts";
 

@@ -1,5 +1,6 @@
 /** Derives evidence from the responses of the machines' monitors. Pure. */
-import { type Evidence, type MonitorQuery, type MonitorResponse, PINGS } from "@trireme/health";
+import { type MonitorQuery, type MonitorResponse, PINGS } from "@trireme/contracts";
+import type { Evidence } from "@trireme/health";
 
 export interface SurveyedMachine {
   readonly name: string;

@@ -13,12 +13,13 @@ import {
 import {
   DISK_IS_LOW,
   LOST_REASONS,
-  NODE_SHUT_DOWN,
   fencedPodsOf,
   holdsVolumes,
+  isNodeDead,
   isOnLostNode,
   isOutOfService,
   isShuttingDown,
+  unknownConditions,
 } from "@trireme/contracts";
 import type { VolumeFence } from "../../shared/failover.ts";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
@@ -73,16 +74,13 @@ export interface NodeDecision {
   readonly requeueAfterMs?: number;
 }
 
-/** Conditions that the agent reports. They are set to Unknown when it stops reporting. */
-const REPORTED = ["Ready", "MemoryPressure", "DiskPressure", "PIDPressure"];
-
 /**
  * Returns the conditions and taints to set on a node, and the pods to mark not ready or to evict. `now` is wall-clock
  * time.
  */
 export function decideNode(observed: NodeObserved, now: number): NodeDecision {
   const { node, pods, msUntilFenced, msUntilLost, volumeFence } = observed;
-  const lost = msUntilLost <= 0;
+  const lost = msUntilLost <= 0 || isNodeDead(node);
   const actions: NodeAction[] = [];
   const ready = findCondition(node.status, "Ready");
   const becameLost = lost && ready?.status !== "Unknown";
@@ -152,22 +150,6 @@ function lostCondition(pod: Pod, now: number): PodCondition {
     message: "the pod's node has stopped posting its status",
     lastTransitionTime: (wasReady ? undefined : before?.lastTransitionTime) ?? formatTime(now),
   };
-}
-
-function unknownConditions(node: Node, now: number): NodeCondition[] {
-  const time = formatTime(now);
-  return REPORTED.map((type): NodeCondition => {
-    const before = findCondition(node.status, type);
-    const reason = type === "Ready" && isShuttingDown(node) ? NODE_SHUT_DOWN : "NodeStatusUnknown";
-    return {
-      type,
-      status: "Unknown",
-      reason: before === undefined ? "NodeStatusNeverUpdated" : reason,
-      message: before === undefined ? "Kubelet never posted node status." : "Kubelet stopped posting node status.",
-      ...(before?.lastHeartbeatTime === undefined ? {} : { lastHeartbeatTime: before.lastHeartbeatTime }),
-      lastTransitionTime: before?.status === "Unknown" ? (before.lastTransitionTime ?? time) : time,
-    };
-  });
 }
 
 /** Returns the taints implied by the node's conditions and `spec.unschedulable`, or undefined if already up to date. */

@@ -10,8 +10,8 @@ import {
   HOOK_FAILED,
   electsHolder,
   isShuttingDown,
+  parseMonitorMessage,
 } from "@trireme/contracts";
-import { parseMonitorMessage } from "@trireme/health";
 import { isAnnounced } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { hookRunner, inspectHook } from "@trireme/system";

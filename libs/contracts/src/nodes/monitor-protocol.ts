@@ -47,7 +47,15 @@ type Ping =
   | { readonly type: "ping"; readonly id: string; readonly address?: string }
   | { readonly type: "pong"; readonly id: string; readonly holds?: boolean };
 
-export type MonitorMessage = MonitorQuery | MonitorResponse | Ping;
+/** How long a probe waits for a machine's kernel. That is enough for two SYNs. */
+export const PROBE_MS = 1500;
+
+/** Requests a probe of the kernel of the machine at `address`, and returns its result. */
+type Probe =
+  | { readonly type: "probe"; readonly id: string; readonly address: string }
+  | { readonly type: "probed"; readonly id: string; readonly isSilent: boolean };
+
+export type MonitorMessage = MonitorQuery | MonitorResponse | Ping | Probe;
 
 const MAX_DATAGRAM = 1200;
 
@@ -55,14 +63,22 @@ const MAX_DATAGRAM = 1200;
 export function parseMonitorMessage(text: string): MonitorMessage | undefined {
   const message = text.length > MAX_DATAGRAM ? undefined : tryParseJson(text);
   if (!isRecord(message) || !isName(message["id"])) return undefined;
-  const { type, peers, pongs = [], status, time } = message;
-  const isValid =
-    type === "query"
-      ? isList(peers, (one) => parseIpv4(one) !== undefined) && peers.length <= PINGS.peers
-      : type === "response"
-        ? Number.isSafeInteger(time) && isList(pongs, Number.isSafeInteger) && isStatus(status)
-        : type === "ping" || type === "pong";
-  return isValid ? (message as unknown as MonitorMessage) : undefined;
+  return isValid(message) ? (message as unknown as MonitorMessage) : undefined;
+}
+
+function isValid({ address, isSilent, peers, pongs = [], status, time, type }: Record<string, unknown>): boolean {
+  switch (type) {
+    case "query":
+      return isList(peers, (one) => parseIpv4(one) !== undefined) && peers.length <= PINGS.peers;
+    case "response":
+      return Number.isSafeInteger(time) && isList(pongs, Number.isSafeInteger) && isStatus(status);
+    case "probe":
+      return parseIpv4(address) !== undefined;
+    case "probed":
+      return typeof isSilent === "boolean";
+    default:
+      return type === "ping" || type === "pong";
+  }
 }
 
 function isStatus(status: unknown): boolean {
