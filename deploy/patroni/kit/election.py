@@ -4,6 +4,8 @@ lock changes. ../DESIGN.md explains why no acknowledged commit is then lost.
 """
 import contextlib
 import logging
+import threading
+import time
 
 from patroni import psycopg
 from patroni.api import RestApiHandler
@@ -11,7 +13,9 @@ from patroni.exceptions import DCSError
 from patroni.ha import Ha
 from patroni.postgresql.config import ConfigHandler
 from patroni.postgresql.connection import get_connection_cursor
+from patroni.request import PatroniRequest
 from patroni.utils import polling_loop
+from urllib3 import Timeout
 
 from override import override
 from settings import SHARED
@@ -21,6 +25,11 @@ log = logging.getLogger("trireme")
 POLL_SECONDS = 0.05
 STOP_SECONDS = 1
 RENEWAL_SECONDS = 2 * SHARED["loop_wait"]
+# A kernel accepts a connection at once, however busy its machine is.
+CONNECT_SECONDS = 0.3
+# For this long after the lock has become free, a candidate collects the votes in short cycles.
+HURRY_SECONDS = 5
+SHORT_CYCLE_SECONDS = 0.2
 
 # The startup process has this wait event only after it has ended the receiver, and has replayed all WAL on the disk.
 # pg_stat_wal_receiver would not show a receiver that still connects.
@@ -53,6 +62,23 @@ def await_renewal(ha):
             return
         with contextlib.suppress(DCSError):
             ha.dcs.get_cluster()
+
+
+def hurry(patroni):
+    """Shortens the pause after a cycle of an election. The first cycle usually lacks the vote of the other standby."""
+    dcs, cluster = patroni.dcs, patroni.ha.cluster
+    if cluster and cluster.is_unlocked() and time.time() - (dcs._leader_observed_time or 0) < HURRY_SECONDS:
+        timer = threading.Timer(SHORT_CYCLE_SECONDS, patroni.ha.wakeup)
+        timer.daemon = True
+        timer.start()
+
+
+@override(PatroniRequest)
+def __call__(original, self, member, method="GET", *args, **kwargs):
+    """Patroni would wait 2 s for the status of a member whose machine is dead. A missing status is a missing vote."""
+    if method == "GET" and "timeout" in kwargs:
+        kwargs["timeout"] = Timeout(connect=CONNECT_SECONDS, read=kwargs["timeout"])
+    return original(self, member, method, *args, **kwargs)
 
 
 @override(Ha)

@@ -1,4 +1,6 @@
 """Patroni's access to the API, changed so that the loss of one server, or of their majority, demotes no primary."""
+from urllib.parse import urlsplit
+
 from patroni.dcs import kubernetes
 from patroni.dcs.kubernetes import K8sClient, Kubernetes, KubernetesError, ObjectCache, k8s_config
 from patroni.ha import Ha
@@ -15,15 +17,19 @@ LOCK_SILENCE_SECONDS = 7
 POD_SILENCE_SECONDS = 30
 
 
-def discover_servers(dcs):
+def discover_servers(dcs, name):
     """
     Makes a request try each server in turn, as `bypass_api_service` does. That setting lists the servers inside
-    requests, which can double the time until a primary that is cut off demotes itself.
+    requests, which can double the time until a primary that is cut off demotes itself. The server on the
+    machine of the member `name` comes first, because it does not die without the member.
     """
     client = dcs._api._api_client
     client._api_servers_cache = client._get_api_servers([*client.api_servers_cache, k8s_config.server])
-    if client._base_uri not in client._api_servers_cache:
-        client.set_base_uri(client._api_servers_cache[0])
+    pod = dcs._pods.get(name)
+    own = [one for one in client._api_servers_cache if pod and urlsplit(one).hostname == pod.status.host_ip]
+    preferred = own or client._api_servers_cache
+    if client._base_uri not in preferred:
+        client.set_base_uri(preferred[0])
 
 
 @override(K8sClient.ApiClient)

@@ -49,7 +49,7 @@ class Member(Patroni):
     @property
     def tags(self):
         """Patroni adds them to the member's report, where libs/contracts/src/volumes/member-workload.ts reads them."""
-        return {**super().tags, "altered": self.altered}
+        return {**super().tags, "altered": self.altered, "votes": True}
 
     def ensure_unique_name(self, cluster):
         """Runs before PostgreSQL. The original takes any pod at this member's earlier address for a duplicate."""
@@ -72,6 +72,7 @@ class Member(Patroni):
                 self.lead(self.ha.cluster)
             except Exception as error:
                 log.warning("failed to apply the settings of a primary: %r", error)
+        election.hurry(self)
         super().schedule_next_run()
 
     def is_primary(self):
@@ -95,7 +96,7 @@ class Member(Patroni):
         position, checks = None, 0
         while True:
             try:
-                lock.discover_servers(self.dcs)
+                lock.discover_servers(self.dcs, MEMBER["NAME"])
                 self.altered = settings.altered_parameters(MEMBER["PASSWORD"]) if data.is_complete() else None
                 previous, position = position, self.stalled_position()
                 checks = checks + 1 if position is not None and position == previous else 0

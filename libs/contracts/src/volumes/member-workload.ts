@@ -59,6 +59,8 @@ export interface MemberReport {
   readonly state: string | undefined;
   /** A hash of each parameter that `ALTER SYSTEM` has set on this member. Undefined while it has no data. */
   readonly altered: ReadonlyMap<string, unknown> | undefined;
+  /** Whether it runs the kit of 0.5.0, which compares its WAL with that of others while it still receives. */
+  readonly hasOldKit: boolean;
 }
 
 /** Returns the last report of a member. A superuser of the database can write it, so only plain words are kept. */
@@ -70,6 +72,7 @@ export function memberReportOf({ metadata }: KubeObject): MemberReport {
   return {
     state: typeof state === "string" && /^[a-z ]{1,40}$/.test(state) ? state : undefined,
     altered: isRecord(altered) ? new Map(Object.entries(altered).filter(isName)) : undefined,
+    hasOldKit: isRecord(report) && !(isRecord(tags) && tags["votes"] === true),
   };
 }
 

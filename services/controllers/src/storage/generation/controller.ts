@@ -16,6 +16,7 @@ import {
   SEED,
   holderOf,
   isMemberHeartbeat,
+  isNodeDead,
   lastHolderOf,
   replicatedClaimOf,
 } from "@trireme/contracts";
@@ -65,7 +66,7 @@ export class GenerationController implements ReconcilerSpec {
         if (labels?.[SCOPE_LABEL] && !isRenewal) for (const { name } of ownerReferences) enqueue(name);
       }),
       nodes.onChange(({ type, object, old }) => {
-        if (type === "modified" && isNodeReady(object) === isNodeReady(old ?? object)) return;
+        if (type === "modified" && [isNodeReady, isNodeDead].every((is) => is(object) === is(old ?? object))) return;
         for (const { metadata } of volumes.list()) enqueue(metadata.name);
       }),
     );

@@ -71,6 +71,44 @@ it("moves the home after the lock, and keeps the generation while the database i
   expect(world.decide().actions).toEqual([]);
 });
 
+describe("the lock of a primary", () => {
+  /** Declares a node dead, whether or not its pods still run. */
+  function declareDead(world: World, name: string, resourceVersion = `${world.revision}`): World {
+    const node = world.nodes.get(name)!;
+    const { status } = x.deathPatch(node, 0)!.body;
+    world.nodes.set(name, { ...node, metadata: { ...node.metadata, resourceVersion }, status });
+    return world;
+  }
+  const holderAfter = (world: World): string | undefined => {
+    world.control();
+    return x.holderOf(stateOf(world));
+  };
+
+  it("is released once its node is dead, and a standby then has all rows", () => {
+    const world = declareDead(enabled(), "n1");
+    expect(holderAfter(world)).toBeUndefined();
+    expect(x.lastHolderOf(stateOf(world))).toBe("db-0");
+    expect(primaryOf(lose(world, "n1"))).toBe("n2");
+  });
+
+  it("is kept if its node only misses heartbeats, if a standby's node is dead, or if it was renewed since", () => {
+    const silent = enabled();
+    silent.setUp("n1", false);
+    for (const world of [silent, declareDead(enabled(), "n2"), declareDead(enabled(), "n1", "1")])
+      expect(holderAfter(world)).toBe("db-0");
+  });
+
+  it.each([
+    [{ tags: { votes: true } }, undefined],
+    [{ state: "running" }, "db-0"],
+  ])("is released only if no member has the kit of 0.5.0: %j", (report, holder) => {
+    const world = declareDead(enabled(), "n1");
+    const standby = world.pods.at(-1)!;
+    Object.assign(standby.metadata, withAnnotations(standby, { [x.MEMBER_STATUS]: JSON.stringify(report) }).metadata);
+    expect(holderAfter(world)).toBe(holder);
+  });
+});
+
 it("serves the data of a leader that the cache has missed", () => {
   const world = enabled();
   world.release(1);

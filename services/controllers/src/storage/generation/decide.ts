@@ -26,10 +26,12 @@ import {
   homeOf,
   isBystander,
   isConfirmed,
+  isNodeDead,
   isStaleLock,
   leadingPlace,
   mayBackUp,
   mayHostMember,
+  memberReportOf,
   membershipIn,
   placeOn,
   replacementBlock,
@@ -186,8 +188,27 @@ function proceed(observed: Observed, generation: Generation): Decision {
       return { actions: maintain(observed, generation), event: warning("GenerationKept", message) };
     }
     case "Serving":
-      return reopenElection(observed, generation) ?? { actions: maintain(observed, generation) };
+      return (
+        reopenElection(observed, generation) ??
+        revokePrimary(observed, generation) ?? { actions: maintain(observed, generation) }
+      );
   }
+}
+
+/**
+ * Releases the lock of a primary whose machine is dead, so that the standbys need not wait for its expiry. Their votes
+ * protect the commits even if the primary still runs; see deploy/patroni/DESIGN.md.
+ */
+function revokePrimary(observed: Observed, generation: Generation): Decision | undefined {
+  const lock = lockOf(observed, generation)!;
+  const host = observed.node(lastLeader(observed, generation)?.node ?? "");
+  if (holderOf(lock) === undefined || host === undefined || !isNodeDead(host)) return undefined;
+  // The machine has returned, and only its agent has not reported yet.
+  const isRenewed = Number(lock.metadata.resourceVersion) > Number(host.metadata.resourceVersion);
+  if (isRenewed || observed.pods.some((pod) => memberReportOf(pod).hasOldKit)) return undefined;
+  const message = `node ${host.metadata.name} is dead, so the standbys elect a new primary`;
+  const object = withAnnotations(lock, { leader: undefined });
+  return { actions: [{ type: "writeState", object }], event: warning("PrimaryRevoked", message) };
 }
 
 /** The standbys' folders are deleted after the end, so the one that counts must be known, and on a ready node. */
