@@ -39,8 +39,8 @@ export const BUGS: readonly Bug<Profile>[] = [
     "place the groups of a failover one by one",
     "failover",
     `${CONTROLLERS}/restore/failover.ts`,
-    "this.request(claim, group, placer)",
-    "this.request(claim, group, new VolumePlacer(group, facts))",
+    "this.request(claim, group, placer, step)",
+    "this.request(claim, group, new VolumePlacer(group, facts), step)",
   ),
   bug(
     "start a container on a fenced volume",

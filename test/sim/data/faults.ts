@@ -111,6 +111,10 @@ const FAULTS: Record<FaultName, Fault> = {
     await sleep(ms);
     servers.staleUntil = undefined;
   },
+  async "wrong verdict"(world, victim, ms) {
+    await world.declareDead(victim);
+    await sleep(ms);
+  },
   async expiry(world, _, ms) {
     world.isExpiring = true;
     await sleep(Math.max(ms, SWEEP_MS));

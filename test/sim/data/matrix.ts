@@ -34,7 +34,7 @@ export const FAULTS = [
 ] as const;
 
 /** These do little harm alone, so they occur only as the second fault of a round. */
-export const SECOND_FAULTS = ["missing folder", "stale caches", "expiry"] as const;
+export const SECOND_FAULTS = ["missing folder", "stale caches", "expiry", "wrong verdict"] as const;
 
 export type OperationName = (typeof OPERATIONS | typeof HAND_OVERS)[number];
 export type FaultName = (typeof FAULTS | typeof SECOND_FAULTS)[number];
@@ -56,6 +56,7 @@ export const COUNTED = [
   "rows of replaced writers",
   "conflicts resolved",
   "primaries elected",
+  "verdicts",
   "containers fenced",
   "unsynced changes lost",
   "reads of idle volumes",

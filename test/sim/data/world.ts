@@ -29,6 +29,9 @@ const ON_PEERS = { "backup.peers": "on" };
 const IN_BUCKET = { "backup.repository": "s3:https://example.com/backups" };
 /** Longer than the time between two copies of a volume with `max_loss`. */
 const NEXT_WRITE_MS = 10_000;
+/** The timing of the failure detector. */
+const ROUND_MS = 1000;
+const VERDICT_MS = 3000;
 
 export const ADMIN = { name: "admin", groups: ["system:masters"] };
 /** The waits of a user. The round limits them. */
@@ -58,6 +61,8 @@ export class World {
   readonly agents = new Map<string, Agent>();
   private readonly settings: Record<string, string>;
   private readonly agentOptions: AgentOptions;
+  /** Without verdicts, only heartbeats show the loss of a machine, as beside monitors of 0.5.0. */
+  private readonly hasVerdicts: boolean;
 
   constructor(context: Context, projects: readonly Project[]) {
     this.context = context;
@@ -68,6 +73,7 @@ export class World {
     const destinations = pick(context.prng, [ON_PEERS, IN_BUCKET, { ...ON_PEERS, ...IN_BUCKET }]);
     const keepSeconds = pick(context.prng, ["0", "20", "86400"]);
     this.settings = { ...destinations, "backup.verify-days": "0", "volumes.keep-deleted-seconds": keepSeconds };
+    this.hasVerdicts = context.prng.int(0, 3) > 0;
     this.applications = new Applications(context, this.servers, this.ledger);
     this.agentOptions = {
       servers: this.servers,
@@ -97,6 +103,25 @@ export class World {
     await this.client.resource(NODES).create(nodeManifest(machine.name, MEMORY));
     this.machines.push(machine);
     this.revive(machine);
+    if (this.hasVerdicts) void this.watch(machine);
+  }
+
+  /** Declares a machine dead once in each period in which it is off or cut off for long enough. */
+  private async watch(machine: Machine): Promise<void> {
+    let silentMs = 0;
+    let isRecorded = false;
+    for (; ; await sleep(ROUND_MS)) {
+      silentMs = machine.isReachable ? 0 : silentMs + ROUND_MS;
+      if (silentMs <= VERDICT_MS) isRecorded = false;
+      else if (!isRecorded) isRecorded = await this.declareDead(machine);
+    }
+  }
+
+  async declareDead(machine: Machine): Promise<boolean> {
+    if (!(await this.servers.recordDeath(machine))) return false;
+    this.context.note(`${machine.name} is declared dead`);
+    this.context.count("verdicts");
+    return true;
   }
 
   /** Starts a machine and its agent, unless they run, or the machine has to stay off. */

@@ -24,7 +24,8 @@ export const VOLUME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ReplaceRequest.isUploaded": "Whether the upload is complete.",
   "ReplaceRequest.isFailover": "Fails the request unless the node stays lost, and the copies are within max_loss.",
   "ReplaceRequest.isHandOver": "Marks the move of a drain or a shutdown, which needs no backups.",
-  "ReplaceRequest.upTo": "For a part of a ProjectRestore: the phase at whose end it waits for the other parts.",
+  "ReplaceRequest.upTo":
+    "The phase at whose end it waits: for the other parts of a ProjectRestore, or for a lost node.",
 
   ClaimData: "Trireme only: a part of the volume's record, for users who cannot read the volume.",
   RequestProgress: "The state of the last request that the controller has handled.",

@@ -83,6 +83,13 @@ export class Servers implements Network {
     this.leaders = this.isUp ? [this.cluster.start("scheduler"), this.cluster.start("controllers")] : [];
   }
 
+  /** Returns whether the verdict was recorded. */
+  async recordDeath({ name }: Machine): Promise<boolean> {
+    if (!this.isUp) return false;
+    const [result] = await Promise.allSettled([running.run(undefined, () => this.cluster.api.recordDeath(name))]);
+    return result.status === "fulfilled";
+  }
+
   /** Reads the store, without a request. */
   objects<T extends KubeObject>(resource: Resource<T>, namespace?: string): T[] {
     const all = this.cluster.api.objects(resource);

@@ -123,7 +123,9 @@ function partFailure(observed: Observed, part: Part, step: keyof typeof UP_TO): 
 }
 
 /** Whether a request is left over from a restore that has ended before its commit, or from an upload without a pod. */
-function isAbandoned({ pods, restores }: Observed, { id, isUploaded, source, upTo }: ReplaceRequest): boolean {
+function isAbandoned({ pods, restores }: Observed, request: ReplaceRequest): boolean {
+  const { id, isFailover, isUploaded, source, upTo } = request;
+  if (isFailover) return false;
   if (upTo) return upTo !== "Switching" && !restores.some((one) => one.metadata.uid === id && !isFinished(one));
   if (source !== "upload" || isUploaded) return false;
   return !pods.some((pod) => pod.metadata.uid === id && !pod.metadata.deletionTimestamp && !isPodTerminal(pod));

@@ -16,9 +16,9 @@ import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { FailoverController, continuingVolumes } from "./failover.ts";
 
-const node = (name: string, status: string) => ({
+const node = (name: string, status: string, reason = "") => ({
   metadata: { name },
-  status: { conditions: [{ type: "Ready", status }], allocatable: { memory: "2Gi", pods: "10" } },
+  status: { conditions: [{ type: "Ready", status, reason }], allocatable: { memory: "2Gi", pods: "10" } },
 });
 const fresh = (holder = "n2", fenceMs = 120_000) => ({
   annotations: { [MAX_LOSS]: "2m" },
@@ -82,10 +82,11 @@ it("continues the other volumes of a node if a claim is gone or rejects the requ
 describe("after the loss of n1 with one volume", () => {
   function setUp(msUntilAbandoned = 0) {
     const cluster = new FakeCluster();
-    const controller = new FailoverController(cluster.context, () => msUntilAbandoned);
+    const wait = { ms: msUntilAbandoned };
+    const controller = new FailoverController(cluster.context, () => wait.ms);
     const keys: string[] = [];
     controller.watch((key) => keys.push(key));
-    const setReady = (status: string) => cluster.put(NODES as Resource, node("n1", status));
+    const setReady = (status: string, reason = "") => cluster.put(NODES as Resource, node("n1", status, reason));
     setReady("Unknown");
     cluster.put(NODES as Resource, node("n2", "True"));
     cluster.put(PERSISTENTVOLUMES as Resource, volume("a", fresh()));
@@ -93,7 +94,7 @@ describe("after the loss of n1 with one volume", () => {
     const claim = { metadata: { name: "a", namespace: "shop", uid: "a" }, spec: {} };
     cluster.put(PERSISTENTVOLUMECLAIMS, claim);
     cluster.deliver();
-    return { cluster, keys, setReady, step: () => controller.reconcile("n1") };
+    return { cluster, keys, setReady, wait, step: () => controller.reconcile("n1") };
   }
 
   it("queues the node for its outage and for its volume with max_loss", () => {
@@ -106,6 +107,25 @@ describe("after the loss of n1 with one volume", () => {
     stale.setReady("True");
     for (const { cluster, step } of [early, stale])
       expect([await step(), cluster.requests]).toEqual([{ requeueAfterMs: 1000 }, []]);
+  });
+
+  it.each([
+    ["switches only after its wait", 0, "Done"],
+    ["is withdrawn if its wait grows", Infinity, "none"],
+  ])("restores the volume of a dead node early, which %s", async (_, lastMs, last) => {
+    const { cluster, setReady, step, wait } = setUp();
+    setReady("Unknown", "NodeDead");
+    /** Returns the last phase that the request may enter. */
+    const requestAt = async (ms: number) => {
+      wait.ms = ms;
+      cluster.deliver();
+      await step();
+      const request = replaceRequestOf(cluster.list("persistentvolumeclaims")[0] as PersistentVolumeClaim);
+      return request?.isFailover ? (request.upTo ?? "Done") : "none";
+    };
+    expect(await requestAt(300_000)).toBe("none");
+    for (const ms of [15_000, 1]) expect(await requestAt(ms)).toBe("Preparing");
+    expect(await requestAt(lastMs)).toBe(last);
   });
 
   it("retries with a backoff, which ends with the outage", async () => {
