@@ -77,7 +77,8 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
       "forward",
       `${fromPod} ip daddr ${podCidr} ${internal}`,
       `${fromPod} ip daddr @machines ${internal}`,
-      `${toPod} ip saddr ${podCidr} ${internal}`,
+      // This includes the packets that take a detour around a broken link.
+      `ip saddr ${podCidr} ip daddr ${podCidr} ${internal}`,
       `ct direction reply ip saddr ${podCidr} ${internal}`,
       `ct direction reply ip daddr ${podCidr} ${internal}`,
       `${fromPod} ${external}`,

@@ -31,6 +31,7 @@ import type { ConfigWatcher } from "../cluster/config-watch.ts";
 import { VirtualIp } from "./address/virtual-ip.ts";
 import { reportRejections } from "./ingress/rejections.ts";
 import { Announcer } from "./network/announcer.ts";
+import { Detours } from "./network/detours.ts";
 import { HostSocketsWatcher, foreignPorts, freePorts } from "./network/host-sockets.ts";
 import { conflist, writeConflist } from "./network/pod-network.ts";
 import { Routes, readLinks } from "./network/routes.ts";
@@ -75,6 +76,7 @@ export class Network {
   private readonly options: NetworkOptions;
   private readonly tunnels: Tunnels;
   private readonly routes: Routes;
+  private readonly detours: Detours;
   private readonly proxy: ServiceProxy;
   private readonly announcer: Announcer;
   private readonly virtualIp: VirtualIp;
@@ -97,6 +99,7 @@ export class Network {
     this.options = options;
     this.publicKey = wireguardKey(keyFile);
     this.tunnels = new Tunnels(config.address, ranges, keyFile, clock);
+    this.detours = new Detours(config.address, informers.nodes, () => this.routes.requestUpdate(), clock, log);
     this.routes = new Routes({
       self: config.name,
       address: config.address,
@@ -104,6 +107,7 @@ export class Network {
       nodes: informers.nodes,
       tunnels: this.tunnels,
       isEncrypted: () => settings.current["network.encryption"] === "wireguard",
+      detours: () => this.detours.current,
       onPaths: ({ podMtu }) => this.setMtu(podMtu),
       clock,
       log,
@@ -208,6 +212,7 @@ export class Network {
       if (type === "modified" && old !== undefined && isHeartbeat(old, object)) return;
       if (object.metadata.name === config.name && type !== "deleted") this.onNode(object);
       this.routes.requestUpdate();
+      this.detours.update();
       this.proxy.requestUpdate();
     });
     services.onChange(() => {
@@ -221,6 +226,7 @@ export class Network {
       this.proxy.requestUpdate();
     });
     this.routes.start();
+    this.detours.update();
     this.announcer.requestUpdate();
     this.proxy.requestUpdate();
     void this.ingress.start();
@@ -231,6 +237,7 @@ export class Network {
   stop(): void {
     this.stopped = true;
     this.routes.stop();
+    this.detours.stop();
     this.proxy.stop();
     this.virtualIp.stop();
     this.announcer.stop();

@@ -16,6 +16,8 @@ export interface Peer {
   readonly address: Ipv4;
   /** WireGuard public key. Absent until the node publishes it. */
   readonly key?: WireguardKey;
+  /** The address of the peer that forwards the packets for `cidr` while the link to this peer is broken. */
+  readonly via?: Ipv4;
 }
 
 /** A network interface of this machine. */
@@ -80,13 +82,21 @@ export interface PathOptions {
   readonly address: string;
   readonly links: readonly Link[];
   readonly isEncrypted: boolean;
+  /** For the address of each node behind a broken link, the address of a node that reaches both ends. */
+  readonly detours?: ReadonlyMap<string, string> | undefined;
 }
 
 /** Decides the tunnel to the other nodes. Nodes of one subnet use it too: clouds drop foreign source addresses. Pure. */
-export function decidePaths(nodes: readonly Node[], { address, isEncrypted, links, self }: PathOptions): Paths {
+export function decidePaths(nodes: readonly Node[], options: PathOptions): Paths {
+  const { address, detours, isEncrypted, links, self } = options;
   const mtu = links.find((link) => link.addresses.some((own) => own === address))?.mtu ?? DEFAULT_MTU;
   const podMtu = mtu - OVERHEAD_BYTES;
-  const peers = peersOf(nodes, self);
+  const direct = peersOf(nodes, self);
+  const peers = direct.map((peer) => {
+    const wanted = detours?.get(peer.address);
+    const via = wanted && direct.find((one) => one.address === wanted)?.address;
+    return via ? { ...peer, via } : peer;
+  });
   const own = parseIpv4Cidr(nodes.find(({ metadata }) => metadata.name === self)?.spec?.podCIDR);
   if (own === undefined || peers.length === 0) return { podMtu };
   const device = isEncrypted ? WIREGUARD : VXLAN;

@@ -28,7 +28,7 @@ export interface Route {
 
 /** Returns the routes to all peers. Pure. */
 export function wantedRoutes({ tunnel }: Paths): Route[] {
-  return tunnel?.peers.map(({ address: via, cidr }) => ({ cidr, via, device: tunnel.device })) ?? [];
+  return tunnel?.peers.map(({ address, cidr, via = address }) => ({ cidr, via, device: tunnel.device })) ?? [];
 }
 
 /** Returns the `ip -batch` commands that turn the `present` routes into the `wanted` ones. Pure. */
@@ -69,6 +69,8 @@ export interface RoutesOptions {
   readonly tunnels: Pick<Tunnels, "remove" | "update">;
   /** Whether `network.encryption` is enabled. */
   readonly isEncrypted: () => boolean;
+  /** See `PathOptions.detours`. */
+  readonly detours?: () => ReadonlyMap<string, string>;
   /** Called with the newly computed paths before each route update. */
   readonly onPaths?: (paths: Paths) => void;
   readonly clock: Clock;
@@ -119,8 +121,8 @@ export class Routes {
 
   /** Returns how pod traffic is routed to each known node, and the pod MTU. */
   paths(links: readonly Link[]): Paths {
-    const { address, isEncrypted, nodes, self } = this.options;
-    return decidePaths(nodes.list(), { self, address, links, isEncrypted: isEncrypted() });
+    const { address, detours, isEncrypted, nodes, self } = this.options;
+    return decidePaths(nodes.list(), { self, address, links, isEncrypted: isEncrypted(), detours: detours?.() });
   }
 
   /** Compares the routes and the tunnel with the kernel, and updates them. */

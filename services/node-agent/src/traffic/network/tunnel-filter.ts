@@ -1,4 +1,4 @@
-import { type Ipv4, VXLAN_PORT } from "@trireme/api";
+import { type Ipv4, MONITOR_PORT, VXLAN_PORT } from "@trireme/api";
 import type { Ranges } from "@trireme/machine";
 import { BRIDGE, VXLAN, WIREGUARD } from "./interfaces.ts";
 import { type NftChain, renderReplacement } from "./nft-table.ts";
@@ -39,6 +39,8 @@ export function renderTunnelFilter(
           ),
           chain("postrouting", `oifname != "${WIREGUARD}" ip daddr @pods drop`),
         ];
+  // The pings of monitors take no detour, so that the status still reports the broken link.
+  const transit = chain("forward", `iifname "${device}" oifname "${device}" udp dport ${MONITOR_PORT} drop`);
   const set = (type: string, elements: readonly string[]) =>
     ({ kind: "set", definition: `type ${type};`, elements: new Set(elements) }) as const;
   const sets = {
@@ -51,5 +53,6 @@ export function renderTunnelFilter(
       peers.map((peer) => peer.cidr),
     ),
   };
-  return renderReplacement(TUNNEL_TABLE, { sets: new Map(Object.entries(sets)), chains: new Map(chains) });
+  const table = { sets: new Map(Object.entries(sets)), chains: new Map([...chains, transit]) };
+  return renderReplacement(TUNNEL_TABLE, table);
 }

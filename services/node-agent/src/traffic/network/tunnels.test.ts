@@ -93,6 +93,16 @@ describe("WireGuard", () => {
     expect(wireguardArguments([peer(0), peer(1)], parsePeers(dump), "/key")).toEqual([]);
   });
 
+  it("sends the range of a peer behind a broken link to the third node, until the link is repaired", () => {
+    const detoured = [peer(0), { ...peer(1), via: peer(0).address }];
+    const allowed = (wanted: Peer[], text: string): string[] =>
+      wireguardArguments(wanted, parsePeers(text), "/key").filter((_, i, all) => all[i - 1] === "allowed-ips");
+    expect(allowed(detoured, dump)).toEqual(["10.244.0.0/24,10.244.1.0/24", ""]);
+    const after = dump.replace("10.244.1.0/24", "(none)").replace("10.244.0.0/24", "10.244.1.0/24,10.244.0.0/24");
+    expect(allowed(detoured, after)).toEqual([]);
+    expect(allowed([peer(0), peer(1)], after)).toEqual(["10.244.0.0/24", "10.244.1.0/24"]);
+  });
+
   it("gets its port and key first", () => {
     const fresh = parsePeers("(none)\t(none)\t0\toff\n");
     const device = ["set", "trireme-wg", "listen-port", "51871", "private-key", "/key"];

@@ -8,6 +8,8 @@ import type { Peer } from "./paths.ts";
 /** ASN.1 header of an X25519 private key (RFC 8410). */
 const PKCS8_HEADER = Buffer.from("302e020100300506032b656e04220420", "hex");
 const KEY_BYTES = 32;
+/** How `wg` prints an empty list of allowed IPs. */
+const NO_RANGES = "(none)";
 
 /**
  * Returns the node's public key, first generating a private key in `wg genkey` format if the file has none. A power
@@ -53,13 +55,17 @@ export function wireguardArguments(
   const keys = new Set<string>(wanted.flatMap(({ key }) => key ?? []));
   const known = new Map(present.peers.map((peer) => [peer.key, peer]));
   const endpointOf = (address: Ipv4): string => `${address}:${WIREGUARD_PORT}`;
+  // The device chooses a peer by these ranges, and ignores the gateway of a route.
+  const behind = Map.groupBy(wanted, ({ address, via = address }) => via);
   const changes = [
     ...present.peers.filter(({ key }) => !keys.has(key)).flatMap(({ key }) => ["peer", key, "remove"]),
-    ...wanted.flatMap(({ address, cidr, key }) => {
+    ...wanted.flatMap(({ address, key }) => {
       if (key === undefined) return [];
       const old = known.get(key);
-      if (old?.allowedIps === cidr && old.endpoint === endpointOf(address)) return [];
-      return ["peer", key, "endpoint", endpointOf(address), "allowed-ips", cidr];
+      const cidrs = (behind.get(address) ?? []).map(({ cidr }) => cidr).toSorted();
+      const allowed = old?.allowedIps === NO_RANGES ? [] : old?.allowedIps.split(",").toSorted();
+      if (allowed?.join() === cidrs.join() && old?.endpoint === endpointOf(address)) return [];
+      return ["peer", key, "endpoint", endpointOf(address), "allowed-ips", cidrs.join()];
     }),
   ];
   const device = present.port === WIREGUARD_PORT ? [] : ["listen-port", String(WIREGUARD_PORT), "private-key", keyFile];
