@@ -66,7 +66,7 @@ export const JOINED_SERVICES = annotation("trireme.dev/joined-services", "Pod", 
 export const BACKLOG_COMMAND = annotation("trireme.dev/backlog-command", "Pod", "client", "JSON");
 /** The volumes that no second pod of the service may mount. */
 export const ANONYMOUS_VOLUMES = annotation("trireme.dev/anonymous-volumes", "Pod", "client", "list");
-/** Pods with the same value share volumes, and have an affinity for each other. */
+/** Pods with the same value share volumes, and have an affinity for each other until one of these is local. */
 export const VOLUME_GROUP_LABEL = label("trireme.dev/volume-group", "Pod", "client", "name");
 
 // Containers
@@ -267,6 +267,8 @@ export const VOLUME_ANNOTATIONS = {
   source: annotation("trireme.dev/volume-source", PVC, "client", "lines", COPIED),
   /** `SERVICE:TARGET` of the mounts whose data the claim holds. */
   mounts: annotation("trireme.dev/volume-mounts", PVC, "client", "lines", COPIED),
+  /** All claims of the volume group that mounts the claim. Its pods run only where these volumes are accessible. */
+  group: annotation("trireme.dev/group-claims", PVC, "client", "lines", COPIED),
   /** The path, if the claim is a file or folder of a node. */
   folder: annotation("trireme.dev/volume-folder", PVC, "client", "text", IF_SHARED),
   /** The node with the folder. Absent if all nodes run on one machine. */

@@ -6,7 +6,7 @@ import type { NodeState } from "./node-state.ts";
 import { existingAntiAffinity, podAffinity, podAntiAffinity } from "./pod-affinity.ts";
 import type { PodInfo } from "./pod-info.ts";
 import { topologySpread } from "./topology-spread.ts";
-import { nodeVolumeLimits, singleWriters, volumeBinding, volumeRestrictions } from "./volume-filters.ts";
+import { groupNeeds, nodeVolumeLimits, singleWriters, volumeBinding, volumeRestrictions } from "./volume-filters.ts";
 import { type VolumeNeeds, volumeNeeds } from "./volumes.ts";
 
 /** The filters for one decision about one pod. It is valid until the cluster changes. */
@@ -24,14 +24,15 @@ export class FilterChain {
     this.nodes = cluster.nodes;
     this.volumes = volumeNeeds(pod.pod, cluster.view);
     this.cacheable = nodeFilters(pod);
+    const group = groupNeeds(cluster.view, pod);
     this.others = [
       budgetFilter(cluster.view, pod),
       volumeRestrictions(cluster, pod, this.volumes),
       ...singleWriters(cluster, pod, this.volumes),
       nodeVolumeLimits(cluster.view, pod),
-      volumeBinding(cluster, pod, this.volumes),
+      volumeBinding(cluster, pod, this.volumes, group),
       ...topologySpread(cluster, pod),
-      podAffinity(cluster, pod),
+      podAffinity(cluster, { ...pod, terms: group.terms }),
       podAntiAffinity(cluster, pod),
       existingAntiAffinity(cluster, pod),
     ].filter((filter) => filter !== undefined);

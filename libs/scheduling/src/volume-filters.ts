@@ -1,10 +1,18 @@
-import { type PersistentVolumeClaim, SELECTED_NODE } from "@trireme/api";
-import { generationOf, isSingleWriter, mayHostMember, membershipIn } from "@trireme/contracts";
+import { type PersistentVolume, type PersistentVolumeClaim, SELECTED_NODE } from "@trireme/api";
+import {
+  VOLUME_ANNOTATIONS,
+  VOLUME_GROUP_LABEL,
+  generationOf,
+  isNodeLocal,
+  isSingleWriter,
+  mayHostMember,
+  membershipIn,
+} from "@trireme/contracts";
 import type { ClusterState } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Remedy, podKeys, resolvable, unresolvable } from "./filter.ts";
 import type { NodeState } from "./node-state.ts";
-import type { PodInfo } from "./pod-info.ts";
+import type { AffinityTerm, PodInfo } from "./pod-info.ts";
 import { type VolumeNeeds, canHaveVolumeOn, lacksCapacityOn, nodeCanAccessVolume } from "./volumes.ts";
 
 const CLAIM_IN_USE = resolvable(
@@ -106,18 +114,49 @@ function assumedNodeOf(cluster: ClusterState, { metadata }: PersistentVolumeClai
   return nodes.find(({ pods }) => pods.some((one) => matches(one) && !one.pod.spec.nodeName))?.name;
 }
 
+/** Scheduling constraints imposed by a pod's volume group. */
+interface GroupNeeds {
+  /** The volumes of the group's other claims that the node must be able to access, by the claim's name. */
+  readonly volumes: readonly (readonly [claim: string, volume: PersistentVolume])[];
+  /** The pod's terms, without the group's affinity if a local volume selects the node. */
+  readonly terms: readonly AffinityTerm[];
+}
+
+/**
+ * Compose services that share volumes, also through a third service, must run on one node. Their affinity alone lets
+ * the first pod choose any node, so the volumes of the whole group take precedence.
+ */
+export function groupNeeds(view: ClusterView, { claims, labels, namespace, terms }: PodInfo): GroupNeeds {
+  if (labels?.[VOLUME_GROUP_LABEL] === undefined) return { volumes: [], terms };
+  const volumesOf = (names: readonly string[]): GroupNeeds["volumes"] =>
+    names.flatMap((name) => {
+      const volume = view.volume(view.claim(namespace, name)?.spec.volumeName ?? "");
+      return volume?.spec.nodeAffinity === undefined ? [] : [[name, volume] as const];
+    });
+  const hasLocal = (volumes: GroupNeeds["volumes"]): boolean => volumes.some(([, volume]) => isNodeLocal(volume));
+  const otherTerms = terms.filter(({ selector }) => selector?.matchLabels?.[VOLUME_GROUP_LABEL] === undefined);
+  // Such a pod has no choice, so a further constraint could only keep it pending.
+  if (hasLocal(volumesOf(claims))) return { volumes: [], terms: otherTerms };
+  const listed = claims.flatMap(
+    (name) => view.claim(namespace, name)?.metadata.annotations?.[VOLUME_ANNOTATIONS.group]?.split("\n") ?? [],
+  );
+  const volumes = volumesOf([...new Set(listed)].filter((name) => !claims.includes(name)));
+  return { volumes, terms: hasLocal(volumes) ? otherTerms : terms };
+}
+
 /** Requires that each claim has, or can get, a volume that the node can access. */
 export function volumeBinding(
   cluster: ClusterState,
   { pod }: PodInfo,
   { error, bound, unbound }: VolumeNeeds,
+  group: GroupNeeds,
 ): Filter | undefined {
   if (error === undefined && bound.size + unbound.length === 0) return undefined;
   const assumed = new Map(unbound.map((one) => [one, assumedNodeOf(cluster, one.claim)]));
   const conflicts = ({ node }: NodeState): [reason: string, remedy: Remedy][] => {
     if (error !== undefined) return [[error.message, { type: "provideVolume", claim: error.claim }]];
     const found: [string, Remedy][] = [];
-    for (const [claim, volume] of bound) {
+    for (const [claim, volume] of [...bound, ...group.volumes]) {
       const generation = volume && generationOf(volume);
       const member = generation && membershipIn(volume, pod);
       if (volume === undefined) found.push([VOLUME_MISSING, { type: "provideVolume", claim }]);

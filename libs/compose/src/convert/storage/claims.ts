@@ -102,6 +102,7 @@ function optsOut(owner: Value): boolean {
 
 /** Adds the objects of all claims, once their mounts are known. */
 export function addClaims(context: Context): ProjectVolume[] {
+  const groups = context.isPortable ? [] : volumeGroups(context).filter(needsAffinity);
   return [...context.claims.values()].map((claim) => {
     const { definition, existing, folder, holdsData, name, nfs, origin, sources } = claim;
     const project = context.project.name;
@@ -110,12 +111,14 @@ export function addClaims(context: Context): ProjectVolume[] {
     const mounts = claim.mounts.map(({ service, target }) => ({ service, target }));
     // Keep the recorded spellings, so that an apply from another machine changes nothing.
     const isSame = existing?.sources.some((one) => sources.includes(one)) && existing.folder?.path === folder?.path;
+    const group = groups.find(({ claims }) => claims.includes(name));
     const annotations = {
       ...claim.annotations,
       ...([context.project.root, definition].some(optsOut) && { [BACKUP_EXCLUDED]: "true" }),
       ...maxLossOf(context, claim),
       [VOLUME_ANNOTATIONS.source]: (isSame ? existing!.sources : sources).join("\n"),
       ...(holdsData && { [VOLUME_ANNOTATIONS.mounts]: [...new Set(mounts.map(formatMount))].toSorted().join("\n") }),
+      ...(group && { [VOLUME_ANNOTATIONS.group]: group.claims.join("\n") }),
       ...(folder && { [VOLUME_ANNOTATIONS.folder]: folder.path }),
       ...(folder?.node !== undefined && { [VOLUME_ANNOTATIONS.node]: folder.node }),
       ...(nfs && { [VOLUME_ANNOTATIONS.nfs]: nfs.address }),
@@ -144,15 +147,19 @@ export function addClaims(context: Context): ProjectVolume[] {
   });
 }
 
-/**
- * Adds pod affinity between pods that share claims, because a claim attaches to one node. On Trireme, a single shared
- * claim needs none: the scheduler keeps its pods together.
- */
-export function colocate(context: Context, isReplicated: (pod: Draft) => boolean): void {
+/** Pods that are connected by claims which attach to one node. */
+interface VolumeGroup {
+  readonly pods: readonly Draft[];
+  /** Sorted. */
+  readonly claims: readonly string[];
+}
+
+function volumeGroups(context: Context): VolumeGroup[] {
   const claimsOf = ({ spec }: Draft): string[] =>
     (spec.volumes ?? [])
       .flatMap((one) => one.persistentVolumeClaim?.claimName ?? [])
       .filter((name) => !isEverywhere(context, context.claims.get(name)!));
+  const groups: VolumeGroup[] = [];
   const left = new Set(context.owners.map(({ pod }) => pod).filter((pod) => claimsOf(pod).length > 0));
   for (const first of left) {
     const group = new Set([first]);
@@ -160,12 +167,22 @@ export function colocate(context: Context, isReplicated: (pod: Draft) => boolean
       left.delete(pod);
       for (const other of left) if (claimsOf(other).some((claim) => claimsOf(pod).includes(claim))) group.add(other);
     }
-    const claims = [...new Set([...group].flatMap(claimsOf))].toSorted();
-    if (context.isPortable ? group.size === 1 && !isReplicated(first) : group.size === 1 || claims.length === 1)
-      continue;
+    groups.push({ pods: [...group], claims: [...new Set([...group].flatMap(claimsOf))].toSorted() });
+  }
+  return groups;
+}
+
+/** Trireme's scheduler keeps the pods of a single claim together, and the claims of a single pod. */
+const needsAffinity = ({ claims, pods }: VolumeGroup): boolean => pods.length > 1 && claims.length > 1;
+
+/** Adds pod affinity between pods that share claims, because a claim attaches to one node. */
+export function colocate(context: Context, isReplicated: (pod: Draft) => boolean): void {
+  for (const group of volumeGroups(context)) {
+    const { claims, pods } = group;
+    if (!(context.isPortable ? pods.length > 1 || isReplicated(pods[0]!) : needsAffinity(group))) continue;
     const matchLabels = { [VOLUME_GROUP_LABEL]: claims[0]! };
     const term = { labelSelector: { matchLabels }, topologyKey: HOSTNAME_LABEL };
-    for (const { labels, spec } of group) {
+    for (const { labels, spec } of pods) {
       Object.assign(labels, matchLabels);
       (spec.affinity ??= {}).podAffinity = { requiredDuringSchedulingIgnoredDuringExecution: [term] };
     }

@@ -65,6 +65,14 @@ describe("storage classes", () => {
     expect(modesIn(applied(TWO, [annotated]))).toBe("ReadWriteMany");
   });
 
+  it("lists the claims of a volume group in each of them, also those of another service", () => {
+    const groupsIn = (services: string) =>
+      claimsIn(applied(services, [LOCAL])).map(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.group]);
+    const both = "both: {image: app, volumes: [a:/a, b:/b]}";
+    expect(groupsIn(`${ONE}, ${both}`)).toEqual(["a\nb", "a\nb"]);
+    expect(groupsIn(both)).toEqual([undefined, undefined]);
+  });
+
   it("lets the replicas of a new project spread, and leaves an existing one as it is", () => {
     const services = `web: {image: app, scale: 2, volumes: [a:/a, "b:/b:nocopy"]}, cron: {image: app, volumes: [a:/a]}`;
     const local = applied(services, [LOCAL]);
