@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { expect, it } from "vitest";
-import { withoutPast } from "./ps.ts";
+import { statusOf, withoutPast } from "./ps.ts";
 
 it("lists a failed run of a schedule only until the next run, and a failed task always", () => {
   const pods = [
@@ -15,4 +15,12 @@ it("lists a failed run of a schedule only until the next run, and a failed task 
   }));
   const listed = withoutPast(pods as unknown as Pod[]).map(({ metadata }) => metadata.name);
   expect(listed).toEqual(["mail-29000001", "migrate", "seed"]);
+});
+
+it("says that a pod at a scheduling gate waits", () => {
+  const status = {
+    phase: "Pending",
+    conditions: [{ type: "PodScheduled", status: "False", reason: "SchedulingGated" }],
+  };
+  expect(statusOf({ metadata: { name: "web" }, spec: { containers: [] }, status })).toBe("Waiting");
 });

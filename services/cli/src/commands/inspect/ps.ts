@@ -193,10 +193,11 @@ function scheduleStatus(cronJob: CronJob): string {
   return `Scheduled (${cronJob.spec.schedule}), ${describeNextRun(cronJob, Date.now())}`;
 }
 
-function statusOf(pod: Pod): string {
+export function statusOf(pod: Pod): string {
   // The states of its containers are the last ones that the node has reported.
   if (isOnLostNode(pod)) return `Unknown (${pod.spec.nodeName} is down)`;
   const { outcome } = summarizePod(pod);
+  if (outcome === "SchedulingGated") return "Waiting";
   if (!isMember(pod) || !isRunning(pod)) return outcome;
   if (isPrimary(pod)) return `${outcome} (primary)`;
   return isPodReady(pod) ? `${outcome} (standby)` : isCopying(pod) ? `${outcome} (copying)` : outcome;
