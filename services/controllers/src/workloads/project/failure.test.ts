@@ -187,6 +187,15 @@ it.each([
   },
 );
 
+it.each([
+  [2, "the latest revision is running"],
+  [3, "nothing was applied"],
+])("says what runs if the version of generation %d cannot be read in the step Prune", (generation, message) => {
+  const state = releasing([], { step: "Prune" });
+  const project = { ...state.project, metadata: { name: "shop", generation } };
+  expect(decideUnreadable({ ...state, project, reason: "why" }).status).toMatchObject({ phase: "Failed", message });
+});
+
 const OMITS_CHANGED: Change = { ...ROLLBACK, changed: ["migrate"], omitted: ["migrate"] };
 
 it.each<[string, Change, Partial<ProjectRevision>, string[], string?]>([

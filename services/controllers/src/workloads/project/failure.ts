@@ -193,7 +193,10 @@ export function decideUnreadable(moment: Moment & { readonly reason: string }): 
     { id: "invalid-request", message: `the version cannot be used: ${moment.reason}`, fix: "apply it again" },
   ];
   const { project } = moment;
-  if (!isUnderWay(project)) return { status: finish(moment, "Failed", "nothing was applied", { problems }) };
+  if (!isUnderWay(project)) {
+    const outcome = currentStep(project) === "Prune" ? "the latest revision is running" : "nothing was applied";
+    return { status: finish(moment, "Failed", outcome, { problems }) };
+  }
   const release = releaseIn(project)!;
   const isReturning = currentStep(project) === "Accept" && release.kind === "AutomaticRollback";
   return isReturning ? { status: advance(moment, release, { problems }) } : fail({ ...moment, release }, problems);
