@@ -44,8 +44,6 @@ export interface Deployed extends ProjectRecord {
   readonly members: readonly KubeObject[];
   /** All claims of the namespace. */
   readonly claims: readonly PersistentVolumeClaim[];
-  /** The endpoints of its Services, which record how long visitors last waited. Undefined if the user cannot read them. */
-  readonly slices?: readonly EndpointSlice[] | undefined;
   /** Why revisions are missing. */
   readonly warnings: readonly string[];
 }
@@ -129,8 +127,8 @@ export function rollbackRequest(deployed: Deployed, revision: number): ReleaseRe
 export const createsNamespace = (changes: readonly Change[]): boolean =>
   changes.some(({ object, result }) => object.kind === "Namespace" && result === "created");
 
-/** `dryRuns` has an item for each object that the request applies. */
-export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Plan {
+/** `dryRuns` has an item for each object that the request applies. `slices` record how long visitors last waited. */
+export function planOf(request: ReleaseRequest, dryRuns: readonly Change[], slices?: readonly EndpointSlice[]): Plan {
   const { conversion, deployed, manifests = [], spec, version } = request;
   const claimNames = (objects: KubeObject[]): string[] => objects.filter(isClaim).map(({ metadata }) => metadata.name);
   const leaving = leavingMembers(deployed.members, version, spec).filter(
@@ -176,7 +174,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
   const differences = summarize(
     changes,
     others.filter(({ kind }) => kind === "ConfigMap" || kind === "Secret"),
-    deployed.slices,
+    slices,
   );
   const unusedVolumes = claimNames(unused);
   return { ...request, problems, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };

@@ -23,6 +23,20 @@ it("warns of a revision that cannot be read, and omits one whose Secret is gone"
   expect([deployed.revisions, deployed.warnings]).toEqual([[], [expect.stringMatching(/^broken of shop is skipped/)]]);
 });
 
+it("lists the endpoints only for a plan, which does without them if they are forbidden", async () => {
+  const listed: string[] = [];
+  const deployed = withCompletedTask();
+  const { api: cluster } = clusterOf(deployed, { endpointslices: "Forbidden" });
+  const resource: Api["resource"] = (name, namespace) => {
+    listed.push(name.resource);
+    return cluster.resource(name, namespace);
+  };
+  await readDeployed({ ...cluster, resource }, "shop");
+  expect(listed).not.toContain("endpointslices");
+  await planRelease({ ...cluster, resource }, requestFor(withTask("b"), deployed));
+  expect(listed).toContain("endpointslices");
+});
+
 const COPY = "tri-dry-run-replacement";
 
 it.each<[string, string, Record<string, ErrorCode>, string, string | undefined]>([

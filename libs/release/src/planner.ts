@@ -105,13 +105,11 @@ export async function readMembers(api: Api, name: string): Promise<Pick<Deployed
 
 export async function readDeployed(api: Api, name: string, store = storeOf(api, name)): Promise<Deployed> {
   const warnings: string[] = [];
-  const listing = api.resource<EndpointSlice>(ENDPOINTSLICES, name).list({ labelSelector: memberSelector(name) });
-  const [record, objects, slices] = await Promise.all([
+  const [record, objects] = await Promise.all([
     readRecord(store, (secret, reason) => warnings.push(`${secret} of ${name} is skipped: ${reason}`)),
     readMembers(api, name),
-    ignoring("Forbidden", listing),
   ]);
-  return { ...record, ...objects, slices: slices?.items, warnings };
+  return { ...record, ...objects, warnings };
 }
 
 /** Returns the cluster's settings, or undefined if there are none or the caller may not read them. */
@@ -279,10 +277,17 @@ export async function planRelease(
   const blocked = request.isOneOff ? [] : await blockedByNodes(api, request, planned);
   const problems = [...request.problems, ...denied, ...blocked];
   const warning = await readDataWarning(api, request, planned);
-  const plan = planOf({ ...request, version, problems, dataWarning: warning }, planned);
+  const slices = await readSlices(api, version.name);
+  const plan = planOf({ ...request, version, problems, dataWarning: warning }, planned, slices);
   // The controller recognizes a rollback by the unchanged version, and adds the restrictions itself.
   const kept = isRollback ? describeKeptRestrictions(request.version, deployed.members) : [];
   return { ...plan, version: request.version, cautions: [...plan.cautions, ...kept] };
+}
+
+/** Returns the endpoints of a project's Services, or undefined if the caller may not read them. */
+async function readSlices(api: Api, name: string): Promise<readonly EndpointSlice[] | undefined> {
+  const listing = api.resource<EndpointSlice>(ENDPOINTSLICES, name).list({ labelSelector: memberSelector(name) });
+  return (await ignoring("Forbidden", listing))?.items;
 }
 
 async function readDataWarning(api: Api, request: ReleaseRequest, changes: readonly Change[]) {
