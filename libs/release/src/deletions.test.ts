@@ -2,7 +2,7 @@ import type { KubeObject } from "@trireme/api";
 import { NAME_LABEL, NGINX_PREFIX } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { objectOf } from "../testing/projects.ts";
-import { conflicts } from "./deletions.ts";
+import { conflicts, keepsOldPods } from "./deletions.ts";
 
 describe("the deletions that follow a release", () => {
   const workload = (kind: string, name: string, mount?: "ro" | "rw"): KubeObject => {
@@ -57,4 +57,18 @@ describe("the deletions that follow a release", () => {
     ["the policy of another service", policy("a"), policy("b"), true],
     ["a policy that is replaced", policy("a"), policy("a"), false],
   ])("%s", (_, leaving, arriving, isLate) => expect(conflicts(leaving, arriving)).toBe(!isLate));
+});
+
+it.each([
+  [2, 1, true],
+  [2, 2, false],
+  [2, "50%", true],
+  [2, "99%", true],
+  [2, "100%", false],
+  [1, "25%", false],
+  [undefined, "25%", true],
+  [undefined, "100%", false],
+])("%s replicas without a surge and with maxUnavailable %s keep old pods: %s", (replicas, maxUnavailable, expected) => {
+  const strategy = { rollingUpdate: { maxSurge: 0, maxUnavailable } };
+  expect(keepsOldPods(objectOf("Deployment", "web", { replicas, strategy }))).toBe(expected);
 });

@@ -107,14 +107,14 @@ export function usesNode(pod: PodSpec | undefined): boolean {
   return pod?.hostNetwork === true || ports.some(({ hostPort }) => hostPort !== undefined);
 }
 
-export { startsFirst };
-
 /** Whether old pods of a Deployment serve until new ones are ready. An autoscaled one has no `replicas` in its file. */
 export function keepsOldPods(workload: KubeObject): boolean {
   if (startsFirst(workload)) return true;
   const { replicas = Infinity, strategy } = (workload as Deployment).spec;
-  const step = strategy?.rollingUpdate?.maxUnavailable;
-  return workload.kind === "Deployment" && typeof step === "number" && step < replicas;
+  if (workload.kind !== "Deployment" || strategy?.type === "Recreate") return false;
+  const step = strategy?.rollingUpdate?.maxUnavailable ?? "25%";
+  // A percentage is rounded down, but to at least one pod.
+  return typeof step === "number" ? step < replicas : Number.parseInt(step) < 100 && replicas > 1;
 }
 
 /** Returns the claims and the folders of the node that a pod's containers can write. */

@@ -39,8 +39,9 @@ import {
   isPodCompleted,
   isPrimary,
   standbyCountOf,
+  startsFirst,
 } from "@trireme/contracts";
-import { startsFirst, writtenBy } from "./deletions.ts";
+import { writtenBy } from "./deletions.ts";
 import { areStarting, hasOnlyOldPod, isNominated, roomOf } from "./room.ts";
 import { GRACE } from "./states/grace-periods.ts";
 import {

@@ -23,8 +23,8 @@ import {
   isOnLostNode,
   isSingleton,
   standbyCountOf,
+  startsFirst,
 } from "@trireme/contracts";
-import { startsFirst } from "./deletions.ts";
 import { awaitsNode, isRolledOut } from "./service-state.ts";
 import { dependenciesOf, dependentsOf } from "./tasks.ts";
 

@@ -36,10 +36,11 @@ import {
   postgresMajor,
   shownImageName,
   standbyCountOf,
+  startsFirst,
   waitOf,
   withoutMembers,
 } from "@trireme/contracts";
-import { conflicts, keepsOldPods, startsFirst, usesNode, writtenBy } from "./deletions.ts";
+import { conflicts, keepsOldPods, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
 import { resumePatch, watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";

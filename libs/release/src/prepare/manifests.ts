@@ -8,8 +8,9 @@ import {
   PART_OF_LABEL,
   ingressHostsOf,
   isComposeService,
+  startsFirst,
 } from "@trireme/contracts";
-import { isClaim, leavingMembers, startsFirst } from "../deletions.ts";
+import { isClaim, leavingMembers } from "../deletions.ts";
 import type { Deployed, ReleaseRequest } from "../plan.ts";
 import { checksumKeyOf, desiredState, lastGoodRevision } from "../revisions.ts";
 import { idOf, ownerOf } from "../selection.ts";

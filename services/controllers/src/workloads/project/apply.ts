@@ -12,7 +12,7 @@ import {
   restartPatch,
 } from "@trireme/api";
 import { interimForms, restrictionProblems, shieldingMembers } from "@trireme/compose";
-import { isPodCompleted, nameInFile, openings } from "@trireme/contracts";
+import { isPodCompleted, nameInFile, openings, startsFirst } from "@trireme/contracts";
 import {
   type Release,
   asMember,
@@ -34,7 +34,6 @@ import {
   selectedObjects,
   serviceNames,
   keepsOldPods,
-  startsFirst,
   undeclaredConflict,
 } from "@trireme/release";
 import { checkedSites, lostSites, servesAny } from "./endpoints.ts";
