@@ -104,7 +104,7 @@ export const ProjectRelease = trireme("ProjectRelease", {
   returnsTo: int64(18).safe(),
   stays: str(19),
 
-  /** Set once the pods have passed for which routes have waited. */
+  /** Set once the pods have passed for which routes have waited. The next release keeps it until its first change. */
   hasSwitched: bool(20),
 });
 export interface ProjectRelease extends Infer<typeof ProjectRelease> {}

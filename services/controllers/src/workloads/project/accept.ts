@@ -174,6 +174,7 @@ export function decideAccept(request: Request): Decision {
     changed: [...new Set([...changed, ...Object.keys(restartTimes(request))])],
     stale,
     hasSuperseded: isUnderWay(project) || awaitsDeletions(project) || project.status?.phase === "RollingBack",
+    ...(hasPassed(project) && { hasSwitched: true }),
     removesOrphans: project.spec.removeOrphans === true,
   };
   const used = [...revisions, project.spec.source ?? source];
@@ -185,6 +186,15 @@ export function decideAccept(request: Request): Decision {
     deletions: request.stepMs > REFUSED_MS ? [] : unused,
     status: advance(request, release, { revisions, problems: [], services: [], warnings: [] }),
   };
+}
+
+/**
+ * Whether the pods of the superseded release have passed, and none of its members is missing. The next release keeps
+ * that mark until it changes something, so that a refusal does not roll those pods back.
+ */
+function hasPassed(project: Project): boolean {
+  const earlier = releaseIn(project);
+  return earlier?.hasSwitched === true && isRequested(earlier) && isUnderWay(project) && !awaitsDeletions(project);
 }
 
 /** Returns the workloads that a rollback has changed, if it has not repaired the project. */

@@ -50,6 +50,7 @@ import {
   finish,
   timeBudget,
   withProblems,
+  withoutInheritedSwitch,
 } from "./release.ts";
 import { stamp } from "./verify.ts";
 
@@ -220,7 +221,7 @@ export function decidePlan(planned: Planned): Decision {
     ...planned,
     attempts: attempts.filter(({ object }) => !isAmong(omitted, object)),
     release: {
-      ...release,
+      ...withoutInheritedSwitch(release),
       omitted: [...omitted],
       changed: [...release.changed, ...repeated, ...leftBehind],
       stale: [...(release.stale ?? []), ...jobs],

@@ -41,6 +41,7 @@ import {
   finish,
   timeBudget,
   withProblems,
+  withoutInheritedSwitch,
 } from "./release.ts";
 
 type Planned = Parameters<typeof decidePlan>[0] & {
@@ -83,7 +84,7 @@ export function decidePlanWithData(planned: Planned): Decision {
     if (owner)
       return reject(planned, { id: "data-at-risk", message: `stopping ${idOf(owner)} would delete its claims` });
     const uids = stopping.map(({ metadata }) => metadata.uid!);
-    return { status: advance(planned, { ...release, step: "Restore", stopping: uids }) };
+    return { status: advance(planned, { ...withoutInheritedSwitch(release), step: "Restore", stopping: uids }) };
   }
   const hasData = release.baseline.services.length > 0 || planned.wasSaved;
   if (!hasBackups || project.spec.skipBackup || !hasData || !goesForward(planned)) return decision;

@@ -86,6 +86,12 @@ export const isUnderWay = (project: Project): boolean =>
 /** Whether the last release has deleted members, and has not replaced them. It may have timed out meanwhile. */
 export const awaitsDeletions = (project: Project): boolean => Boolean(releaseIn(project)?.obsolete?.length);
 
+/** Returns a release that begins to change members. Before its first plan, a switch is that of the superseded one. */
+export function withoutInheritedSwitch(release: Release): Release {
+  const { hasSwitched: _inherited, ...own } = release;
+  return release.obsolete === undefined ? own : release;
+}
+
 /** Returns the step of the release, or `Accept` for a spec that has no release yet. */
 export function currentStep(project: Project | undefined): ReleaseStep | "Accept" {
   if (project === undefined || project.metadata.deletionTimestamp !== undefined) return "Done";

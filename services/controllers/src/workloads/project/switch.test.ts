@@ -1,5 +1,5 @@
 /** Goal: a host moves only once its new service has passed. Method: run the pure steps of a move from `web` to `front`. */
-import type { KubeObject } from "@trireme/api";
+import type { KubeObject, Project } from "@trireme/api";
 import { HOST_IP } from "@trireme/contracts";
 import { idOf, storedRelease } from "@trireme/release";
 import { expect, it } from "vitest";
@@ -17,8 +17,10 @@ import {
   pod,
   releasing,
   result,
+  source,
   workload,
 } from "../../../testing/project-fixture.ts";
+import { decideAccept } from "./accept.ts";
 import { type Attempt, decidePlan, dueObjects } from "./apply.ts";
 import { assertRules } from "./rules.ts";
 import { decideSwitch, dueRoutes } from "./switch.ts";
@@ -83,7 +85,7 @@ it("gives such a successor no host at once below which the restricted path of an
 });
 
 it("defers nothing a second time", () => {
-  expect(plan({ hasSwitched: true }).due).toContain("Ingress/front");
+  expect(plan({ step: "Replan", obsolete: [], hasSwitched: true }).due).toContain("Ingress/front");
 });
 
 it.each([
@@ -194,4 +196,38 @@ it("stores the switch so that a leader of 0.5.0 plans again", () => {
   const { release } = releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true, held: [] });
   expect(storedRelease(release)).toMatchObject({ step: "Verify", held: WAITING.deferred });
   expect(checkpoint({ status: { release: storedRelease(release) } })).toEqual(release);
+});
+
+/** Returns the state after a request has superseded a release. */
+function superseding(project: Project) {
+  const request = { history: project.status!.revisions!, good: undefined, skipped: [], secrets: [], working: [] };
+  const state = releasing(OBJECTS);
+  const { status } = decideAccept({ ...state, ...request, project, source: source(20), live: live(MEMBERS) });
+  return { ...state, project: { ...project, status: status! }, release: checkpoint({ status: status! })! };
+}
+const switched = (change: Change = {}) =>
+  releasing(OBJECTS, { ...WAITING, step: "Switch", hasSwitched: true, obsolete: [], ...change }).project;
+
+it("keeps the pods that have passed if a request supersedes their release and is refused", () => {
+  const attempts: Attempt[] = [{ object: ingress("front"), result: "rejected", message: "no" }];
+  const refused = (project: Project) => decidePlan({ ...superseding(project), pods: [], members: MEMBERS, attempts });
+  expect(refused(switched()).status?.message).toMatch(/^nothing was rolled back, because the new pods have passed/);
+  expect(refused(superseding(switched()).project).status?.phase).toBe("Failed");
+  // Only a rollback completes these releases.
+  for (const change of [
+    { step: "Verify", hasSwitched: false },
+    { step: "Clear", obsolete: ["a"] },
+  ] satisfies Change[])
+    expect(checkpoint(refused(switched(change)))?.step).toBe("Return");
+});
+
+it("lets the routes of a request wait for its own pods, although the superseded release has switched", () => {
+  const decision = decidePlan({
+    ...superseding(switched()),
+    pods: [],
+    members: MEMBERS,
+    attempts: attemptsOf(OBJECTS),
+  });
+  expect(checkpoint(decision)).toMatchObject({ step: "Apply", deferred: WAITING.deferred });
+  expect(checkpoint(decision)?.hasSwitched).toBeFalsy();
 });
