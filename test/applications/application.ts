@@ -20,6 +20,8 @@ export interface Application {
   readonly badRelease: Edit;
   /** Whether that release stays, because visitors get a new version after a task. The user then corrects it. */
   readonly needsCorrection?: boolean;
+  /** Whether its services must start within the time for which visitors wait, and so fail no page. */
+  readonly startsWithinWait?: boolean;
   /** Installs and starts it under Docker, as its makers describe. `shell` is in the project's folder. */
   install(shell: Shell, browser: Browser): Promise<void>;
   /** Starts a session. Throws if that fails. */

@@ -6,10 +6,15 @@ import type { LabShell } from "../machines/shell.ts";
 /** The name under which visitors know the site, wherever it runs. */
 export const HOST = "site.example";
 
+/** The timeout of a request that may wait, in seconds. */
+const PATIENCE = "30";
+
 /** One visitor's curl in a lab, with its cookies. It follows redirects. */
 export class Browser {
   /** The address of {@link HOST}. */
   address: string;
+  /** Whether it waits for a connection as a browser does. Otherwise it fails fast, to measure an outage exactly. */
+  isPatient = false;
   /** Tokens that the application's pages would keep. */
   readonly session = new Map<string, string>();
   readonly origin: string;
@@ -49,7 +54,7 @@ export class Browser {
     const curl = [
       ["curl", "--silent", "--show-error", "--location", "--globoff"],
       ["--noproxy", "*", "--connect-to", `::${this.address}:`],
-      ["--connect-timeout", "1", "--max-time", "120"],
+      this.isPatient ? ["--max-time", PATIENCE] : ["--connect-timeout", "1", "--max-time", "120"],
       // Notices a machine that dies during a request.
       ["--keepalive-time", "1"],
       ["--cookie", this.#cookies, "--cookie-jar", this.#cookies],

@@ -20,6 +20,20 @@ const MAX_LOSS_MS = 120_000;
 const HEALTHY_MS = 420_000;
 const FIRST_WRITE_MS = 60_000;
 
+/** Each event leaves the files and the machines as it has found them. */
+const PLANNED_EVENTS: [string, (site: Site, application: Application) => Promise<unknown>][] = [
+  [
+    "two releases",
+    async (site, { goodRelease }) => {
+      for (const edits of [[goodRelease], []]) {
+        await site.writeCompose(...edits);
+        expect(await site.tri.ok("tri up")).toMatch(/: image .* -> [^]*revision \d+ is running/);
+      }
+    },
+  ],
+  ["a drain of each machine", (site) => site.drainEach()],
+];
+
 describe.each(readdirSync(PROJECTS))("%s", (name) => {
   let application: Application, lab: Lab, site: Site, visitor: Visitor;
   let stepStart = 0;
@@ -42,7 +56,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
   });
 
   afterEach(({ task }) => {
-    if (task.result?.state === "fail" || hasFailed) return;
+    if (task.result?.state !== "pass" || hasFailed) return;
     const seconds = Math.round((performance.now() - stepStart) / 1000);
     process.stdout.write(`=== ${name} ${task.name} (${seconds} s): ${visitor.summary(stepStart)}\n`);
   });
@@ -117,6 +131,12 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
     await within(HEALTHY_MS, "the copies", async () => {
       expect((await site.tri.machine.run("tri status --verbose")).stdout).toMatch(`${name}  recent writes: `);
     });
+    await visitor.verify();
+  });
+
+  it.for(PLANNED_EVENTS)("fails no page in %s", async ([, commands], { skip }) => {
+    skip(!application.startsWithinWait, "may need longer to start than visitors wait");
+    expect(await visitor.failuresDuring(() => commands(site, application))).toEqual([]);
     await visitor.verify();
   });
 

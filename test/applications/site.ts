@@ -71,6 +71,11 @@ export class Site {
     await this.tri.machine.ok(`cat >${folderOf(this.#name)}/compose.yaml`, { input: composeOf(this.#name, ...edits) });
   }
 
+  /** Drains and uncordons the machines in turn. A drain that would stop a service fails, since nobody confirms it. */
+  async drainEach(): Promise<void> {
+    for (const { name } of this.#nodes) await this.tri.ok(`tri node drain ${name}; tri node uncordon ${name}`);
+  }
+
   /** Returns the machine that runs a service, or its primary. */
   async machineOf(service: string): Promise<TestMachine> {
     const list = `tri get pods -n ${this.#name} -l app.kubernetes.io/name=${service} -o json`;

@@ -74,6 +74,21 @@ export class Visitor {
     return lost;
   }
 
+  /** Returns the errors of the writes that fail during an action, if each request has 30 s and is never repeated. */
+  async failuresDuring(action: () => Promise<unknown>): Promise<string[]> {
+    this.#writer.isPatient = true;
+    try {
+      const { from } = await this.nextWrite();
+      await action();
+      await this.nextWrite();
+      return this.#failures
+        .filter(({ at }) => at > from)
+        .map(({ at, message }) => `after ${Math.round((at - from) / 1000)} s: ${message}`);
+    } finally {
+      this.#writer.isPatient = false;
+    }
+  }
+
   /** Describes what the visitor has got since a time. The downtime is the longest wait between two writes. */
   summary(since: number): string {
     const times = this.#writes.map(({ to }) => to);

@@ -19,6 +19,7 @@ export const application: Application = {
   goodRelease: ["mediawiki:1.43", "mediawiki:lts"],
   // The database exits because of the misspelled option.
   badRelease: ["image: mariadb:11.8", "image: mariadb:11.8\n    command: --max-conections=500"],
+  startsWithinWait: true,
 
   async install(shell, browser) {
     // The installer creates LocalSettings.php, so the first start is without its mount.

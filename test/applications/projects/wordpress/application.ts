@@ -29,6 +29,7 @@ export const application: Application = {
   goodRelease: ["wordpress:6.8", "wordpress:6.8-apache"],
   // The semicolon is missing. Apache keeps running, and responds with 500.
   badRelease: ["WORDPRESS_DB_HOST:", "WORDPRESS_CONFIG_EXTRA: define('WP_CACHE', true)\n      WORDPRESS_DB_HOST:"],
+  startsWithinWait: true,
 
   async install(shell, browser) {
     await shell.ok("docker compose up --detach --quiet-pull");
