@@ -28,7 +28,7 @@ import {
 import { volumesIn } from "../shared/failover.ts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
-import { type DeploymentOf, decideTraffic } from "./release-traffic.ts";
+import { type DeploymentOf, decideTraffic, isEndedByNode } from "./release-traffic.ts";
 import { type EndpointGroup, podsOf } from "./service-pods.ts";
 
 /** Input to {@link endpointGroups}. */
@@ -121,6 +121,8 @@ function servesByLock({ lockOf, nodeOf }: EndpointSources, pod: Pod): boolean | 
   // Its generation has ended.
   if (lock === undefined) return false;
   if (!isPrimary(pod)) return undefined;
+  // It refuses connections from the start of its shutdown, and releases the lock only at the end.
+  if (isEndedByNode(pod)) return false;
   const node = nodeOf(pod.spec.nodeName ?? "");
   const isAlive = !isLost(node) || Number(lock.metadata.resourceVersion) > Number(node!.metadata.resourceVersion);
   return isAlive && holderOf(lock) === pod.metadata.name;

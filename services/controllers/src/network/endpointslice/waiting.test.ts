@@ -27,6 +27,7 @@ const workload = (replicas = 1, annotations: object = ANNOTATIONS) =>
 
 const holds = (type: string, reason?: string): PodCondition => ({ type, status: "True", ...(reason && { reason }) });
 const READY = [holds("Ready"), holds("ContainersReady")];
+const SHUTDOWN = [holds("DisruptionTarget", "TerminationByKubelet")];
 
 function pod(number: number, conditions: PodCondition[], metadata = {}, container = {}): Pod {
   const name = `web-${number}`;
@@ -38,7 +39,8 @@ function pod(number: number, conditions: PodCondition[], metadata = {}, containe
 }
 
 const OLD = pod(1, READY);
-const DELETED = pod(1, READY, { deletionTimestamp: "2027-01-01T00:00:00Z" });
+const DELETION = { deletionTimestamp: "2027-01-01T00:00:00Z" };
+const DELETED = pod(1, READY, DELETION);
 const STARTING = pod(2, []);
 const NEW = pod(2, READY);
 const WAITS = { since: START };
@@ -77,7 +79,7 @@ describe("a wait", () => {
     ["is gone", { pods: [] }],
     ["is deleted before the next one has started", { pods: [DELETED, STARTING] }],
     ["is deleted before the next one listens", { pods: [DELETED, pod(2, [...READY, holds(PORTS_CLOSED)])] }],
-    ["is stopped by its node", { pods: [pod(1, [holds("DisruptionTarget", "TerminationByKubelet")])] }],
+    ["is stopped by its node", { pods: [pod(1, SHUTDOWN)] }],
     ["is on a lost node", { pods: [pod(1, [])], lost: "node-1" }],
   ])("begins if the last pod %s", (_, moment) => {
     expect(waitAfter({ pods: [OLD] }, moment)).toEqual(WAITS);
@@ -115,10 +117,16 @@ describe("a wait", () => {
     expect(waitAfter({ pods: [OLD] }, { pods: [DELETED] }, moment, moment)).toEqual(wait);
   });
 
-  it("lasts from the end of a primary's lock until another member has it", () => {
-    const primary = (number: number) => pod(number, [], { labels: { ...PRIMARY_LABELS, ...scopeLabels("db-g1") } });
-    const failover = [{ pods: [primary(1)], leader: "web-1" }, { pods: [primary(1)] }];
-    expect(waitAfter(...failover)).toEqual(WAITS);
-    expect(waitAfter(...failover, { pods: [primary(2)], leader: "web-2", second: 3 })).toEqual({ lastSeconds: 3 });
+  const primary = (number: number, conditions: PodCondition[] = [], metadata = {}) =>
+    pod(number, conditions, { labels: { ...PRIMARY_LABELS, ...scopeLabels("db-g1") }, ...metadata });
+
+  it.each<[string, Moment]>([
+    ["the end of a primary's lock", { pods: [primary(1)] }],
+    ["the deletion of a primary", { pods: [primary(1, READY, DELETION)], leader: "web-1" }],
+    ["the shutdown of a primary's node", { pods: [primary(1, SHUTDOWN)], leader: "web-1" }],
+  ])("lasts from %s until another member has the lock", (_, moment) => {
+    const before = [{ pods: [primary(1)], leader: "web-1" }, moment];
+    expect(waitAfter(...before)).toEqual(WAITS);
+    expect(waitAfter(...before, { pods: [primary(2)], leader: "web-2", second: 3 })).toEqual({ lastSeconds: 3 });
   });
 });
