@@ -73,6 +73,7 @@ export const IN_ROTATION = {
     "clients/kubectl-verbs",
     "clients/tri-commands",
     "compose/workflow",
+    "examples/blog-maintenance",
     "examples/migrators",
     "examples/operator",
     "examples/orders",

@@ -40,7 +40,7 @@ export interface Articles {
 export function createArticles(database: Database): Articles {
   return {
     async list(before) {
-      const rows = await database.query<ArticleSummary>(
+      const rows = await database.read<ArticleSummary>(
         `select id::text, title, author, left(body, 280) as excerpt, created_at as "createdAt",
                 (select count(*)::int from comments where article_id = articles.id) as comments
            from articles where $1::bigint is null or id < $1::bigint order by articles.id desc limit $2`,
@@ -49,12 +49,12 @@ export function createArticles(database: Database): Articles {
       return { articles: rows.slice(0, PAGE), more: rows.length > PAGE };
     },
     async find(id) {
-      const [article] = await database.query<Omit<Article, "comments">>(
+      const [article] = await database.read<Omit<Article, "comments">>(
         `select id::text, title, author, body, created_at as "createdAt" from articles where id = $1`,
         [id],
       );
       if (article === undefined) return undefined;
-      const comments = await database.query<Comment>(
+      const comments = await database.read<Comment>(
         `select id::text, author, body, created_at as "createdAt"
            from comments where article_id = $1 order by comments.id limit $2`,
         [id, MAX_COMMENTS],

@@ -5,7 +5,10 @@ import { numberSetting, setting } from "./settings.ts";
 
 /** A PostgreSQL connection pool whose password may change at run time. */
 export interface Database {
-  query<Row extends object>(text: string, values?: readonly unknown[]): Promise<Row[]>;
+  /** Runs a statement once. */
+  query: Query;
+  /** Runs a statement that changes nothing. Repeats it if its connection ends, as in a switchover. */
+  read: Query;
   /** Runs `work` in a transaction. */
   transaction<T>(work: (query: Query) => Promise<T>): Promise<T>;
   /** Waits for running queries and closes all connections. */
@@ -18,12 +21,23 @@ export type Query = <Row extends object>(text: string, values?: readonly unknown
 const PASSWORD_POLL_MS = 1_000;
 /** Connections per pod. PostgreSQL's default limit is 100 in total. */
 const MAX_CONNECTIONS = 5;
+/** One attempt to connect. A short one also leaves a dead server soon. */
 const CONNECT_MS = 3_000;
+/** How long to repeat attempts that time out. While the cluster replaces the database, new connections wait. */
+const WAIT_MS = 25_000;
 /** A dead machine closes no connection. The driver sends no cancel request, which could make a commit seem safe. */
 const QUERY_MS = 5_000;
 /** How long to retry after an authentication failure. A rotated password may reach the database before this pod. */
 const NEW_PASSWORD_WITHIN_MS = 10_000;
 const INVALID_PASSWORD = "28P01";
+/** The codes of a connection that PostgreSQL's shutdown or the network has ended. */
+const ENDED = ["57P01", "ECONNRESET", "EPIPE"];
+
+const codeOf = (error: unknown): string => String((error as { code?: unknown }).code);
+// The driver has no codes for its own errors.
+const isTimeout = (error: unknown): boolean => /connection timeout|timeout exceeded/.test(messageOf(error));
+const hasEnded = (error: unknown): boolean =>
+  ENDED.includes(codeOf(error)) || messageOf(error) === "Connection terminated unexpectedly";
 
 /**
  * Connects using DATABASE_HOST, _PORT, _NAME, _USER and _PASSWORD_FILE. When the password file changes, opens a new
@@ -67,12 +81,14 @@ export function openDatabase(): Database {
   }
 
   async function connect(): Promise<pg.PoolClient> {
-    const deadline = Date.now() + NEW_PASSWORD_WITHIN_MS;
+    const startedAt = Date.now();
     for (;;) {
       try {
         return await pool.connect();
       } catch (error) {
-        if ((error as { code?: unknown }).code !== INVALID_PASSWORD || Date.now() > deadline) throw error;
+        const elapsedMs = Date.now() - startedAt;
+        if (isTimeout(error) && elapsedMs < WAIT_MS) continue;
+        if (codeOf(error) !== INVALID_PASSWORD || elapsedMs > NEW_PASSWORD_WITHIN_MS) throw error;
       }
       await new Promise((resolve) => setTimeout(resolve, PASSWORD_POLL_MS));
     }
@@ -91,12 +107,14 @@ export function openDatabase(): Database {
     }
   }
 
+  const query: Query = (text, values) => withClient((client) => queryOn(client)(text, values));
   return {
-    query: (text, values) => withClient(async (client) => (await client.query(text, [...(values ?? [])])).rows),
+    query,
+    read: repeating(query),
     transaction: (work) =>
       withClient(async (client) => {
         await client.query("begin");
-        const result = await work(async (text, values) => (await client.query(text, [...(values ?? [])])).rows);
+        const result = await work(queryOn(client));
         await client.query("commit");
         return result;
       }),
@@ -104,6 +122,23 @@ export function openDatabase(): Database {
       clearInterval(timer);
       await pool.end();
     },
+  };
+}
+
+function queryOn(client: pg.PoolClient): Query {
+  return async (text, values) => (await client.query(text, [...(values ?? [])])).rows;
+}
+
+/** Repeats a statement whose connection has ended. Each connection of the pool may have ended in the same moment. */
+function repeating(query: Query): Query {
+  return async (text, values) => {
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await query(text, values);
+      } catch (error) {
+        if (!hasEnded(error) || attempt === MAX_CONNECTIONS) throw error;
+      }
+    }
   };
 }
 
