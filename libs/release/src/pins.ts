@@ -74,7 +74,7 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
   const work = async (): Promise<void> => {
     for (let users = queue.shift(); users !== undefined; users = queue.shift()) {
       const service = users.find(({ pull }) => pull === "always") ?? users[0]!;
-      const result = platformProblem(service, architectures) ?? (await inspectImage(service, options, warnings));
+      const result = platformProblem(service, architectures) ?? (await inspectImage(service, users, options, warnings));
       results.set(service.image, result);
     }
   };
@@ -113,6 +113,7 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
 
 async function inspectImage(
   service: ServiceImage,
+  users: readonly ServiceImage[],
   options: PinOptions,
   warnings: string[],
 ): Promise<Pin | ImageProblem | undefined> {
@@ -120,9 +121,11 @@ async function inspectImage(
   const known = options.known.get(image);
   const isUnbuilt = options.isPlan && options.isBuilt?.(image);
   const pull = isUnbuilt || service.pull === "never" ? "never" : (options.pull ?? service.pull);
+  const containers = users.map((user) => user.service);
   let result: Inspection;
   try {
-    result = await options.inspect({ image, pull, architecture, known: known?.reference, dryRun: options.isPlan });
+    const request = { image, pull, architecture, known: known?.reference, dryRun: options.isPlan, containers };
+    result = await options.inspect(request);
   } catch (thrown) {
     if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
     // No node is available. The previous result still holds for a built-in image, whose reference is its name.

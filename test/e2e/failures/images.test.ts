@@ -6,6 +6,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { pollUntil } from "@trireme/base";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { helloImages } from "../../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../../deploy/images/image.ts";
@@ -92,6 +93,34 @@ it("reports a node that has no room for a copy, until it has one", SLOW, async (
   rmSync(filler);
   await until("the node has copied the image", async () => !(await isMissing()));
   await tri("image rm -n built large:1");
+});
+
+it("stops the writer of a volume only once its node has unpacked the new image", SLOW, async () => {
+  const [first, home] = (await nodes()) as [NodeStatus, NodeStatus];
+  const release = (image: string, task = "true"): Promise<string> => {
+    const depends_on = { task: { condition: "service_completed_successfully" } };
+    const web = { image, restart: "always", stop_grace_period: "0s", volumes: ["data:/data"], depends_on };
+    const services = { web, task: { image: BUSYBOX_IMAGE, command: [task] } };
+    writeFileSync(join(dir, "compose.yaml"), JSON.stringify({ services, volumes: { data: {} } }));
+    return tri(`apply -p writer -f ${dir}/compose.yaml`);
+  };
+  await tri(`image push -n writer ${await archiveOf("writer:1", "1")}`);
+  await tri(`cordon ${first.name}`);
+  await release("writer:1").finally(() => tri(`uncordon ${first.name}`));
+  const { uid } = (await readyPod("writer")).metadata;
+
+  const filler = join(dirname(home.criSocket), "../other-data");
+  const { bavail, bsize } = statfsSync(dirname(home.criSocket));
+  await must("fallocate", ["-l", String(bavail * bsize - 120 * MIB), filler]);
+  await tri(`image push -n writer ${await archiveOf("writer:2", "2", 130 * MIB)}`);
+  await expect(release("writer:2")).rejects.toThrow(`on the node ${home.name}`);
+  rmSync(filler);
+
+  // The task fails, so no container uses the image.
+  await expect(release("writer:2", "false")).rejects.toThrow("task");
+  expect(await ctr(home, "images", "check")).toMatch(/writer:2-sha256.* true\s*$/m);
+  expect((await readyPod("writer")).metadata.uid).toBe(uid);
+  await tri("down -p writer");
 });
 
 it("starts the only pod of a dead node on a node that has never reached the registry", SLOW, async () => {

@@ -21,6 +21,8 @@ export interface InspectRequest {
   readonly known?: string | undefined;
   /** Whether to return the reference of a pushed image without creating it. */
   readonly dryRun?: boolean | undefined;
+  /** The containers that will run the image. The nodes with their volumes must have a new image before it is `found`. */
+  readonly containers?: readonly string[] | undefined;
 }
 
 export interface InspectedImage {
@@ -60,6 +62,8 @@ export interface NodeInspectRequest {
   readonly pushed?: string | undefined;
   /** The namespace's image pull secrets. The node may not read them itself until it runs a pod that uses them. */
   readonly secrets: readonly Secret[];
+  /** Whether to unpack the layers of a copy, which the first container would otherwise wait for. */
+  readonly unpack?: boolean | undefined;
 }
 
 /** An image as an agent reports it. The apiserver verifies the digests. */

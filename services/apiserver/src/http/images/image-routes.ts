@@ -76,8 +76,9 @@ function tagOf({ query }: Exchange): string {
 
 function parseInspectRequest(body: Buffer): InspectRequest {
   const request = (parseBody(body, undefined) ?? {}) as InspectRequest;
-  const { architecture = "", image, known = "", pull } = request;
-  const areTexts = [architecture, image, known].every((one) => typeof one === "string");
+  const { architecture = "", containers = [], image, known = "", pull } = request;
+  const areTexts =
+    Array.isArray(containers) && [architecture, image, known, ...containers].every((one) => typeof one === "string");
   if (areTexts && isImageName(image) && ["always", "missing", "never"].includes(pull)) return request;
   throw new TriremeError("BadRequest", "the body must have a valid image name, and pull: always, missing or never");
 }

@@ -51,7 +51,7 @@ function create({ nodes, home, runsOn, listed = {} }: Cluster, changes = {}) {
         ? Object.keys(nodes).map((name) => ({ metadata: { name }, status: statusOf(name) }))
         : [
             { spec: { nodeName: runsOn, containers: [{ image: "db:1" }] } },
-            { spec: { nodeName: home, containers: [], volumes: [{ persistentVolumeClaim: {} }] } },
+            { spec: { nodeName: home, containers: [{ name: "db" }], volumes: [{ persistentVolumeClaim: {} }] } },
           ],
     cachedOrFresh: async () => ({
       object: { metadata: { uid: "u" }, imagePullSecrets: [{ name: "login" }], type: "kubernetes.io/dockercfg" },
@@ -59,10 +59,11 @@ function create({ nodes, home, runsOn, listed = {} }: Cluster, changes = {}) {
   };
   const post = async ({ metadata: { name } }: Node, path: string, body: string) => {
     if (path.startsWith("/images/") && name === "full") throw new TriremeError("Forbidden", "no room");
-    if (path.startsWith("/images/") && name === "slow") await new Promise(() => {});
     if (path.startsWith("/images/")) return void installed.push(name);
     expect(path).toContain("namespace=shop&uid=u");
-    const { image, policy, secrets } = JSON.parse(body) as NodeInspectRequest;
+    const { image, policy, secrets, unpack } = JSON.parse(body) as NodeInspectRequest;
+    if (unpack && name === "slow") return { status: "pending", message: "copying" };
+    if (unpack && name === "tight") return { status: "missing", message: "no room" };
     const local = nodes[name]!;
     sent.push(`${name} ${policy}${secrets.length > 0 ? " with secrets" : ""}`);
     const isInRegistry = !image.includes("@") || image.endsWith(rootOf(NEWEST));
@@ -178,17 +179,16 @@ describe("a pulled image", () => {
   });
 
   it.each([
-    ["slow", ["pending", "pending", "found"]],
-    ["a", ["found", "found", "found"]],
-  ])("delays a release for five minutes at most, and only for the copy to its home: %s", async (home, expected) => {
-    const clock = new ManualClock();
-    const { inspect } = create({ nodes: { a: "", b: "", slow: "" }, home }, { clock });
-    for (const status of expected) {
-      const result = inspect(apply);
-      await new Promise(setImmediate);
-      clock.advance(120_000);
-      expect(await result).toMatchObject({ status });
-    }
+    ["slow", "db", { status: "pending", message: "on the node slow: copying" }],
+    ["tight", "db", { status: "missing", message: "on the node tight: no room" }],
+    ["tight", "web", { status: "found" }],
+    ["failed", "db", { status: "found" }],
+    ["a", "db", { status: "found" }],
+  ])("is found only once the home of its container has it: %s, for %s", async (home, container, expected) => {
+    const failed = { fails: "ServiceUnavailable" } as const;
+    const { inspect } = create({ nodes: { a: "", failed, slow: "", tight: "" }, home });
+    expect(await inspect({ ...apply, containers: [container] })).toMatchObject(expected);
+    expect(await inspect({ containers: [container] })).toMatchObject({ status: "found" });
   });
 
   it("is held by the first apply after a pull, and needs no node from then on", async () => {

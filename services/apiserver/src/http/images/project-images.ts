@@ -36,9 +36,10 @@ import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { AgentBody, PostToAgent } from "./agent-requests.ts";
+import { homesAmong, homesFirst } from "./homes.ts";
 import { type VerifiedImage, verifyImage } from "./inspection.ts";
 import type { PushedList } from "./pushed-list.ts";
-import { type Copies, Replications, installPath } from "./replications.ts";
+import { Replications, installPath } from "./replications.ts";
 
 /** Maximum number of nodes that are searched for an image, or tried for a request. */
 const MAX_NODES = 16;
@@ -100,8 +101,30 @@ export class ProjectImages {
     return this.parts.list.mark(projectImageName(namespace, image), spare);
   }
 
-  /** Resolves a name in the order of an agent: the namespace's images, the cluster's, the node's, the registry. */
+  /**
+   * Resolves an image. A new one is `found` only once the homes of its containers can start it. Otherwise, a service that
+   * stops first would be down during the copy, or until its rollback.
+   */
   async inspect(request: ProjectRequest, wanted: InspectRequest): Promise<Inspection> {
+    const resolved = await this.resolve(request, wanted);
+    if (resolved.status !== "found" || wanted.dryRun === true || isBuiltInImage(wanted.image)) return resolved;
+    const policy = wanted.pull === "never" ? "Never" : "IfNotPresent";
+    const secrets = await this.pullSecrets(request.namespace);
+    const body = JSON.stringify({ image: resolved.image.reference, policy, secrets, unpack: true });
+    const pods = this.pods(request.namespace).filter(({ spec }) =>
+      spec.containers.some(({ name }) => wanted.containers?.includes(name)),
+    );
+    const obstacles = homesAmong(this.nodes().filter(isNodeReady), pods).map(async (node) => {
+      // A node that has just failed must not stop a release.
+      const result = await this.send<NodeInspection>(node, request, "inspect", body).catch(skipUnavailable);
+      if (result === undefined || result.status === "found") return [];
+      return { ...result, message: `on the node ${node.metadata.name}: ${result.message}` };
+    });
+    return (await Promise.all(obstacles)).flat()[0] ?? resolved;
+  }
+
+  /** Resolves a name in the order of an agent: the namespace's images, the cluster's, the node's, the registry. */
+  private async resolve(request: ProjectRequest, wanted: InspectRequest): Promise<Inspection> {
     const { namespace } = request;
     const { image, known, pull } = wanted;
     const owner = projectOfImage(image) ?? namespace;
@@ -166,8 +189,7 @@ export class ProjectImages {
   async commit(request: ProjectRequest, image: string, digest: string): Promise<{ readonly nodes: number }> {
     const name = pushedName(request, image);
     const { node } = await this.first(this.readyNodes(), (one) => this.send(one, request, "commit", "", { digest }));
-    const { complete } = await this.install(request, name, digest, node);
-    return { nodes: 1 + complete };
+    return { nodes: 1 + (await this.install(request, name, digest, node)) };
   }
 
   /** Names a pinned version of another namespace's image, as a push would. The caller authorizes the source. */
@@ -187,7 +209,8 @@ export class ProjectImages {
    */
   private async lookUp(request: ProjectRequest, wanted: InspectRequest): Promise<Answer<VerifiedImage>[]> {
     const { architecture, image } = wanted;
-    const running = this.nodesRunning(request.namespace, image);
+    const using = this.pods(request.namespace).filter((pod) => podImages(pod).includes(image));
+    const running = new Set(using.map(({ spec }) => spec.nodeName));
     const isRunning = (node: Node): number => Number(running.has(node.metadata.name));
     const nodes = this.readyNodes(architecture).toSorted((a, b) => isRunning(b) - isRunning(a));
     const secrets = await this.pullSecrets(request.namespace);
@@ -215,7 +238,7 @@ export class ProjectImages {
     };
     let answer: Answer<Verified> | undefined;
     // Unlike a copy, a pull also unpacks the layers.
-    for (const same of Map.groupBy(this.homesFirst(request.namespace, nodes), architectureOf).values()) {
+    for (const same of Map.groupBy(homesFirst(nodes, this.pods(request.namespace)), architectureOf).values()) {
       answer = await this.first(same, pullOn);
       if (answer.result.status !== "missing" || runtimeFailure(answer.result.message) !== "WrongArchitecture") break;
     }
@@ -240,7 +263,8 @@ export class ProjectImages {
       const { node, result } = await this.confirm(request, wanted, reference, first);
       if (result.status !== "found")
         return result.status === "pending" ? result : { ...resolved, notHeld: result.message };
-      return this.awaitHomes(request, await this.install(request, name, reference.split("@")[1]!, node), resolved);
+      await this.install(request, name, reference.split("@")[1]!, node);
+      return resolved;
     } catch (thrown) {
       request.signal.throwIfAborted();
       // The next apply takes a listed image for held.
@@ -317,43 +341,22 @@ export class ProjectImages {
   ): Promise<Inspection> {
     if (result.status !== "found") return result;
     const reference = pinnedImageName(request.namespace, image, result.manifest);
-    const found = { status: "found", image: { ...result.image, reference } } as const;
-    if (dryRun === true) return found;
-    return this.awaitHomes(request, await this.install(request, reference, result.manifest, node), found);
+    if (dryRun !== true) await this.install(request, reference, result.manifest, node);
+    return { status: "found", image: { ...result.image, reference } };
   }
 
-  /** Lists an image whose blobs are on `source`, and copies it to the other nodes. */
+  /** Lists an image whose blobs are on `source`, and returns the number of other nodes that have copied it. */
   private async install(
     { namespace, signal }: ProjectRequest,
     name: string,
     digest: string,
     source: Node,
-  ): Promise<Copies> {
+  ): Promise<number> {
     const { list, post } = this.parts;
     await list.add(name, digest);
     await post(source, installPath({ name, digest }), "", signal);
     const others = this.readyNodes().filter(({ metadata }) => metadata.name !== source.metadata.name);
-    return this.replications.replicate(namespace, { name, digest }, this.homesFirst(namespace, others));
-  }
-
-  /** Delays a release while a home lacks its image. Otherwise, a service that stops first is down during the copy. */
-  private awaitHomes({ namespace }: ProjectRequest, { awaited }: Copies, resolved: Inspection): Inspection {
-    const home = this.homesOf(namespace).find((name) => awaited.includes(name));
-    return home === undefined ? resolved : { status: "pending", message: `copying it to the node ${home}` };
-  }
-
-  /** Returns the Ready nodes on which the namespace has pods with volumes, whose successors run nowhere else. */
-  private homesOf(namespace: string): string[] {
-    const pods = [...this.parts.objects.cachedIn(PODS as Resource, namespace)] as Pod[];
-    const tied = pods.filter(({ spec }) => spec.volumes?.some((volume) => volume.persistentVolumeClaim));
-    const names = new Set(tied.map(({ spec }) => spec.nodeName));
-    return this.readyNodes().flatMap(({ metadata: { name } }) => (names.has(name) ? name : []));
-  }
-
-  private homesFirst(namespace: string, nodes: readonly Node[]): Node[] {
-    const homes = this.homesOf(namespace);
-    const rank = ({ metadata }: Node): number => (homes.includes(metadata.name) ? 0 : 1);
-    return nodes.toSorted((a, b) => rank(a) - rank(b));
+    return this.replications.replicate(namespace, { name, digest }, homesFirst(others, this.pods(namespace)));
   }
 
   /** Returns the response of the first node that is reachable. */
@@ -398,10 +401,8 @@ export class ProjectImages {
     );
   }
 
-  private nodesRunning(namespace: string, image: string): Set<string | undefined> {
-    const pods = [...this.parts.objects.cachedIn(PODS as Resource, namespace)] as Pod[];
-    const using = pods.filter((pod) => podImages(pod).includes(image));
-    return new Set(using.map(({ spec }) => spec.nodeName));
+  private pods(namespace: string): Pod[] {
+    return [...this.parts.objects.cachedIn(PODS as Resource, namespace)] as Pod[];
   }
 
   /** Returns the Secrets that admission adds to a pod of the namespace's default ServiceAccount. */

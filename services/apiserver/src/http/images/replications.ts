@@ -10,8 +10,6 @@ const PARALLEL_COPIES = 4;
 const COPY_MS = 900_000;
 /** How long a request waits for the copies. They then continue in the background. */
 const REQUEST_WAIT_MS = 15_000;
-/** How long a copy is worth waiting for, since a node may never finish. */
-const PATIENCE_MS = 300_000;
 /** Maximum number of images of one namespace that are being copied. Nodes copy further ones when a pod needs them. */
 const MAX_REPLICATIONS = 16;
 
@@ -26,19 +24,9 @@ interface ListedImage {
   readonly digest: string;
 }
 
-/** The state of an image's copies. */
-export interface Copies {
-  /** The number of nodes that have copied it. */
-  readonly complete: number;
-  /** The nodes whose copies are still worth waiting for. */
-  readonly awaited: readonly string[];
-}
-
-type CopyState = "copying" | "complete" | "failed";
-
 interface Replication {
-  readonly startedAt: number;
-  readonly states: ReadonlyMap<string, CopyState>;
+  /** The nodes that have copied the image. */
+  readonly complete: ReadonlySet<Node>;
   readonly done: Promise<unknown>;
 }
 
@@ -57,31 +45,30 @@ export class Replications {
     this.parts = parts;
   }
 
-  /** Starts the copies in the order of `nodes`, unless they are running, and waits for as long as a request may. */
-  async replicate(namespace: string, image: ListedImage, nodes: readonly Node[]): Promise<Copies> {
-    const { clock } = this.parts;
+  /**
+   * Starts the copies in the order of `nodes`, unless they are running, and waits for as long as a request may. Returns
+   * the number of complete copies.
+   */
+  async replicate(namespace: string, image: ListedImage, nodes: readonly Node[]): Promise<number> {
     const replication = this.running.get(installPath(image)) ?? this.start(namespace, image, nodes);
-    if (replication === undefined) return { complete: 0, awaited: [] };
-    const { done, startedAt, states } = replication;
-    await within(clock, REQUEST_WAIT_MS, done);
-    const { complete = [], copying = [] } = Object.groupBy(states.keys(), (name) => states.get(name)!);
-    return { complete: complete.length, awaited: clock.monotonic() - startedAt < PATIENCE_MS ? copying : [] };
+    if (replication === undefined) return 0;
+    await within(this.parts.clock, REQUEST_WAIT_MS, replication.done);
+    return replication.complete.size;
   }
 
   private start(namespace: string, image: ListedImage, nodes: readonly Node[]): Replication | undefined {
-    const { clock, log, post } = this.parts;
+    const { log, post } = this.parts;
     const release = this.shares.tryAcquire(namespace);
     if (release === undefined) return undefined;
     const path = installPath(image);
     const queue = [...nodes];
-    const states = new Map<string, CopyState>(nodes.map(({ metadata }) => [metadata.name, "copying"]));
+    const complete = new Set<Node>();
     const copy = async (): Promise<void> => {
       for (let node = queue.shift(); node !== undefined; node = queue.shift()) {
         try {
           await post(node, path, "", AbortSignal.timeout(COPY_MS));
-          states.set(node.metadata.name, "complete");
+          complete.add(node);
         } catch (err) {
-          states.set(node.metadata.name, "failed");
           log.warn("failed to copy a pushed image to a node", { image: image.name, node: node.metadata.name, err });
         }
       }
@@ -90,7 +77,7 @@ export class Replications {
       this.running.delete(path);
       release();
     });
-    const replication = { startedAt: clock.monotonic(), states, done };
+    const replication = { complete, done };
     this.running.set(path, replication);
     return replication;
   }

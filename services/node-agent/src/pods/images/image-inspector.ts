@@ -23,6 +23,8 @@ export interface ImageInspectorOptions {
   readonly store: Pick<ContentStore, "info" | "manifestOf" | "read">;
   readonly images: Pick<PushedImages, "expect">;
   readonly resolve: ImagePuller["resolve"];
+  /** Unpacks the layers of the image with this manifest digest for a namespace. */
+  readonly unpack: (namespace: string, id: string, manifest: string) => Promise<void>;
   readonly clock: Clock;
 }
 
@@ -54,13 +56,15 @@ export class ImageInspector {
       return result;
     }
     if (work === undefined) return { status: "pending", message: "waiting for other pulls" };
+    if (request.unpack === true) return { status: "pending", message: "copying and unpacking it" };
     if (request.pushed !== undefined) return { status: "pending", message: "copying it from other nodes" };
     return { status: "pending", message: describeDownloads(await cri.listDownloads()) };
   }
 
   /** Starts an inspection, or joins an equal one. Returns undefined if the namespace has reached its limit. */
   private start(namespace: string, request: NodeInspectRequest): Promise<NodeInspection> | undefined {
-    if (request.policy === "Never" && request.pushed === undefined) return this.find(namespace, request);
+    const isLookup = request.policy === "Never" && request.pushed === undefined && request.unpack !== true;
+    if (isLookup) return this.find(namespace, request);
     const key = keyOf(namespace, request);
     const own = [...this.running.keys()].filter((one) => one.startsWith(`${namespace} `));
     if (!own.includes(key) && own.length < MAX_RUNNING) {
@@ -81,7 +85,7 @@ export class ImageInspector {
     const { image, policy, pushed, secrets } = request;
     if (pushed !== undefined) {
       try {
-        return await this.describe(image, (await images.expect(image, pushed)).id);
+        return await this.describe(namespace, request, (await images.expect(image, pushed)).id);
       } catch (thrown) {
         if (!hasCode(thrown, "NotFound")) throw thrown;
         return {
@@ -91,14 +95,15 @@ export class ImageInspector {
       }
     }
     const found = await resolve(namespace, image, policy, secrets);
-    if (typeof found === "string") return this.describe(image, found);
+    if (typeof found === "string") return this.describe(namespace, request, found);
     // The runtime is restarting, which says nothing about the image.
     if (found.reason === "ImageInspectError") throw new TriremeError("ServiceUnavailable", found.message);
     return { status: "missing", message: found.message, action: found.action };
   }
 
-  private async describe(image: string, id: string): Promise<NodeInspection> {
-    const { cri, store } = this.options;
+  private async describe(namespace: string, request: NodeInspectRequest, id: string): Promise<NodeInspection> {
+    const { cri, store, unpack } = this.options;
+    const { image } = request;
     // A node that has copied a pulled image does not have the registry's name for it.
     const target = image.split("@")[1] ?? (await store.manifestOf(referenceOf(image)))?.digest;
     if (target === undefined) return { status: "missing", message: `"${image}" is not the name of an image` };
@@ -109,6 +114,8 @@ export class ImageInspector {
     const blobs = await Promise.all(path.map((digest) => readSmallBlob(store, digest)));
     // Only a pull creates a name with a digest.
     const isPulled = (await cri.imageStatus(id))?.repoDigests.includes(`${repositoryOf(image)}@${target}`) ?? false;
+    // A pull unpacks the layers itself.
+    if (request.unpack === true && !isPulled) await unpack(namespace, id, path.at(-2)!);
     return { status: "found", blobs: blobs.map((blob) => blob.toString("base64")), isPulled };
   }
 
@@ -127,6 +134,6 @@ export class ImageInspector {
   }
 }
 
-function keyOf(namespace: string, { image, policy, pushed }: NodeInspectRequest): string {
-  return [namespace, image, policy, pushed].join(" ");
+function keyOf(namespace: string, { image, policy, pushed, unpack }: NodeInspectRequest): string {
+  return [namespace, image, policy, pushed, unpack].join(" ");
 }

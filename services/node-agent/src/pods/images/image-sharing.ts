@@ -2,18 +2,20 @@ import type { Node } from "@trireme/api";
 import { ContentStore, type Cri } from "@trireme/cri";
 import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/contracts";
 import { blobFolderOf } from "@trireme/machine";
-import { syncDirectory } from "@trireme/system";
+import { runProgram, syncDirectory } from "@trireme/system";
 import type { ServingTls } from "@trireme/pki";
 import type { PathHandler } from "@trireme/telemetry";
 import { BlobUploads } from "./blob-uploads.ts";
 import type { DiskRoom } from "./disk-room.ts";
 import { ImageHandler } from "./image-handler.ts";
-import { ImageInspector } from "./image-inspector.ts";
+import { ImageInspector, type ImageInspectorOptions } from "./image-inspector.ts";
 import { ImageList, type ImageListOptions } from "./image-list.ts";
 import type { ImagePuller } from "./image-puller.ts";
 import { Peers } from "./peers.ts";
 import { ProjectUploads } from "./project-uploads.ts";
 import { PushedImages, type PushedImagesOptions } from "./pushed-images.ts";
+
+const UNPACK_MS = 600_000;
 
 export interface ImageSharingOptions extends ImageListOptions {
   readonly node: string;
@@ -48,7 +50,7 @@ export class ImageSharing {
     this.images = new PushedImages({ ...options, store, syncBlobs, list, peers });
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ ...options, store, images });
-    const inspector = new ImageInspector({ ...options, store, images });
+    const inspector = new ImageInspector({ ...options, store, images, unpack: unpacker(options) });
     const handler = new ImageHandler({ store, uploads, projects: this.projects, inspector, images, nodes, room });
     this.handlers = [
       { prefix: IMAGES_PATH, handle: handler.handle.bind(handler) },
@@ -66,4 +68,14 @@ export class ImageSharing {
     this.projects.stop();
     this.store.close();
   }
+}
+
+/** CRI has no call for this. A failure only costs time, since the first container then unpacks the layers. */
+function unpacker({ criSocket, log, quarantine }: ImageSharingOptions): ImageInspectorOptions["unpack"] {
+  return async (namespace, id, manifest) => {
+    const command = ["ctr", "-a", criSocket, "-n", "k8s.io", "snapshots", "unpack", manifest];
+    await quarantine
+      .run(namespace, id, () => runProgram(command, { timeout: UNPACK_MS }))
+      .catch((err: unknown) => log.warn("failed to unpack image", { namespace, image: id, err }));
+  };
 }
