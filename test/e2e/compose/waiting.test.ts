@@ -3,7 +3,7 @@
  * crashing service refuses at once. Method: visitors without retries post numbered requests, which the server records.
  */
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type IncomingMessage, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ensureCluster, kubectl, leaveNamespace, tri, triOk } from "../cluster.ts";
+import { fetchText } from "../http.ts";
 import { eventually, within } from "../process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-waiting-"));
@@ -145,6 +146,7 @@ describe.concurrent("visitors", { timeout: TIMEOUT_MS }, () => {
     expect(recorded.filter((id) => id.startsWith("visit")).toSorted()).toEqual([...results.keys()].toSorted());
     expect(recorded).toContain("inner");
     expect(await run(name, ["logs", "client"])).not.toContain("failed");
+    expect(await run(name, ["events", "-n", name])).not.toMatch(/Application(?:Down|Degraded|Slow)|Overloaded/);
     write(name, version("sleep 2"));
     expect(await run(name, ["plan"])).toMatch(/^web: restarts; visitors wait up to 30 s, last time \d+ s;/m);
   });
@@ -157,6 +159,27 @@ describe.concurrent("visitors", { timeout: TIMEOUT_MS }, () => {
     const addresses = nodes.map(({ address }) => ({ host: address, port: 80 }));
     const results = await postDuring(name, addresses, async () => void (await run(name, ["restart", "web"])));
     expect([...new Set(results.values())]).toEqual(["ok"]);
+    // As a client, a pod repeats its SYN each second, if the kernel can.
+    const linear = "/proc/sys/net/ipv4/tcp_syn_linear_timeouts";
+    expect(await inWeb(name, "sh", "-c", `cat ${linear} || true`)).toBe(existsSync(linear) ? "30\n" : "");
+  });
+
+  it.each([
+    ["exits at once", 8684, "exit"],
+    ["finishes its requests", 8685, "while pidof sleep; do usleep 100000; done; usleep 500000; exit"],
+  ])("get the responses to their open requests from a server that %s", async (_, port, onSignal) => {
+    const name = `waiting-open-${port}`;
+    const slow = String.raw`#!/bin/sh\ntouch /data/$$QUERY_STRING\nsleep 8\nprintf "\\r\\nok"\n`;
+    const start = `printf '${slow}' >cgi-bin/add; trap '${onSignal}' TERM; httpd -f -p 8080 & wait`;
+    write(name, { web: server(start, { ...routed(name, port), stop_grace_period: "10s" }) });
+    await run(name, ["apply"]);
+    const addresses = nodes.slice(0, 2).flatMap(({ address: host }) => [80, port].map((one) => ({ host, port: one })));
+    for (const { host, port: one } of addresses)
+      await eventually("the site responds", () => fetchText(`http://${host}:${one}/`, 5000, { host: `${name}.test` }));
+    const results = addresses.map((address, index) => post(name, address, `open-${index}`));
+    await eventually("the requests are open", () => inWeb(name, "ls", ...results.map((_, i) => `/data/open-${i}`)));
+    await kubectl("delete", "pod", "web-0", "-n", name, "--wait=false");
+    expect(await Promise.all(results)).toEqual(addresses.map(() => "ok"));
   });
 
   it("are refused by a service that is stopped or crashes", async () => {

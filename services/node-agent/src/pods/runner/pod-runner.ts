@@ -109,6 +109,7 @@ export class PodRunner {
         return {};
       case "drain":
         await this.options.drainer.drain(pod);
+        await sandboxes.finishRequests(facts);
         actor.send({ type: "drained", at: clock.now() });
         return undefined;
       case "kill":

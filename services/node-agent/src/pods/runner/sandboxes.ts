@@ -5,12 +5,16 @@ import type { Cri } from "@trireme/cri";
 import { USERNS_HANDLER, runTool, writeIfChanged } from "@trireme/machine";
 import { type ShareBounds, Shares } from "@trireme/overload";
 import type { TenantSource } from "../../cluster/tenants.ts";
-import type { SandboxFact } from "../../model/facts.ts";
+import type { PodFacts, SandboxFact } from "../../model/facts.ts";
+import { graceOf } from "../../model/lifecycle/killing.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { SANDBOX_SECCOMP } from "../../runtime/sandbox-seccomp.ts";
 import type { UserNamespaces } from "../../runtime/user-namespaces.ts";
+import { awaitOpenRequests, requestWaitMs } from "../../traffic/drain/open-requests.ts";
+import { repeatSynsCommand } from "../../traffic/proxy/waiting.ts";
+import { openPorts } from "../probes/open-ports.ts";
 import { fitsUserNamespace } from "./default-user-namespace.ts";
 import type { RuntimeHandlers } from "./runtime-handlers.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
@@ -63,10 +67,20 @@ export class SandboxRunner {
     const rules = dockerResolverRules(pod, host.node.address);
     if (rules !== undefined) {
       const { pid } = await cri.podSandboxProcess(id);
-      const script = "nft -f - && echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet";
+      const script = `nft -f - && echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet && ${repeatSynsCommand(pod)}`;
       await runTool("nsenter", [`--net=/proc/${pid}/ns/net`, "sh", "-c", script], rules);
     }
     return { id, attempt, ready: true, ip, createdAt: clock.now() };
+  }
+
+  /** Waits for the requests that clients have open with a pod, before its containers get their signal. */
+  async finishRequests({ ended, pod, runtime }: PodFacts): Promise<void> {
+    const { clock, cri } = this.options;
+    const [sandbox] = runtime.sandboxes;
+    const timeoutMs = requestWaitMs(pod!, ended?.graceSeconds ?? graceOf(pod!));
+    if (timeoutMs === 0 || !sandbox?.ready) return;
+    const { pid } = await cri.podSandboxProcess(sandbox.id);
+    await awaitOpenRequests({ pid, ports: await openPorts(pid) }, timeoutMs, clock);
   }
 
   async stop(id: string, namespace: string): Promise<void> {

@@ -2,6 +2,7 @@
  * Makes new TCP connections wait for the next pod of a Service. The rules drop each SYN, which the client then repeats.
  * So no connection is accepted before a pod does it, and addresses and NetworkPolicies apply as at any other time.
  */
+import type { Pod } from "@trireme/api";
 import { MAX_WAIT_SECONDS } from "@trireme/contracts";
 import type { NftChain, NftSet } from "../network/nft-table.ts";
 import { PROXY_GID } from "../network/sources.ts";
@@ -9,6 +10,18 @@ import type { PortRule } from "./service-rules.ts";
 
 /** Connections to one Service on one node, during one wait. The rules of the Service apply to further ones at once. */
 export const MAX_WAITING_CONNECTIONS = 16_384;
+
+const LINEAR_SYNS = "net.ipv4.tcp_syn_linear_timeouts";
+
+/**
+ * Returns a shell command for the network namespace of a pod. Its TCP then repeats a SYN each second during a whole wait,
+ * and not at doubling intervals, of which one spans the seconds 19 to 35. Linux has the parameter since 6.5.
+ */
+export function repeatSynsCommand({ spec }: Pod): string {
+  if (spec.securityContext?.sysctls?.some(({ name }) => name === LINEAR_SYNS)) return "true";
+  const file = `/proc/sys/${LINEAR_SYNS.replaceAll(".", "/")}`;
+  return `if test -e ${file}; then echo ${MAX_WAIT_SECONDS} >${file}; fi`;
+}
 
 const CLIENT = "ip saddr . tcp sport";
 
