@@ -1,4 +1,5 @@
 import { type Alert, JOB_DEFINITION, type Pod, REJECTED_INGRESSES, SERVE_UNREADY } from "@trireme/api";
+import { MAX_WAIT_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import {
   BACKING_OFF,
@@ -104,6 +105,16 @@ describe("pods", () => {
   ])("%s raises no alert", (_, state, change) => {
     const world = new World().run(0).run(140, change);
     expect([world.state, world.begun]).toEqual([state, []]);
+  });
+
+  it("a wait for the next pod raises no alert, although the responses after it are late", () => {
+    const world = new World().run(120, { routes: [route([200], traffic(100, 0))] });
+    world.run(MAX_WAIT_SECONDS, { pods: [pod("web", "node2", CREATING, 120), DB], routes: [route([], traffic(0, 0))] });
+    expect(world.state).toBe("Starting");
+    // The figures of a route cover 30 s.
+    world.run(30, { pods: [WEB, DB], routes: [route([200], traffic(200, 0, 15_000))] });
+    world.run(120, { routes: [route([200], traffic(100, 0))] });
+    expect([world.state, world.begun]).toEqual(["Healthy", []]);
   });
 
   it("a service whose kind changes in a release is healthy while one of its two workloads serves", () => {

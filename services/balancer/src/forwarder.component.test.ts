@@ -1,5 +1,7 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
-import { afterEach, describe, expect, it, vi } from "vitest";
+import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Forwarder, type Target } from "./forwarder.ts";
 
 const servers: Server[] = [];
@@ -26,13 +28,29 @@ async function echo(name: string): Promise<Target> {
   return { key: name, host: "127.0.0.1", port: (server.address() as AddressInfo).port };
 }
 
+/** Starts a server that accepts nothing, and fills its backlog. The kernel then drops each SYN, as during a wait. */
+async function silent(): Promise<Target> {
+  const script = `const server = net.createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
+    fs.writeSync(1, String(server.address().port));
+    fs.readSync(0, Buffer.alloc(1));
+    process.exit();
+  });`;
+  const child = spawn(process.execPath, ["-e", script]);
+  onTestFinished(() => void child.stdin.end());
+  const port = Number(String(await once(child.stdout, "data")));
+  for (let i = 0; i < 2; i++) await once(dial(port).socket, "connect");
+  return { key: "silent", host: "127.0.0.1", port };
+}
+
 async function forward(
   targets: readonly Target[] | (() => readonly Target[]),
   failures: string[] = [],
+  retryMs = 0,
 ): Promise<{ forwarder: Forwarder; port: number }> {
   const forwarder = new Forwarder({
     targets: typeof targets === "function" ? targets : () => targets,
     connectTimeoutMs: 30_000,
+    retryMs,
     onConnectFailure: (target) => void failures.push(target.key),
   });
   forwarders.push(forwarder);
@@ -96,8 +114,23 @@ describe("Forwarder", () => {
     expect(await received).toBe("a:xbye");
   });
 
-  it("resets a client when no target accepts", async () => {
-    const { port } = await forward([{ key: "down", host: "127.0.0.1", port: 1 }]);
+  it.each([
+    [600_000, "a:xbye"],
+    [0, ""],
+  ])("tries again after a timeout only within retryMs of %i", async (retryMs, expected) => {
+    const turns = [await silent(), await echo("a")];
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    const nextTurn = (): Target[] => {
+      if (turns.length === 2) setImmediate(() => vi.advanceTimersByTime(10_000));
+      return turns.splice(0, 1);
+    };
+    const { socket, received } = dial((await forward(nextTurn, [], retryMs)).port);
+    socket.end("x");
+    expect(await received).toBe(expected);
+  });
+
+  it("resets a client at once when no target accepts", async () => {
+    const { port } = await forward([{ key: "down", host: "127.0.0.1", port: 1 }], [], 600_000);
     expect(await dial(port).received).toBe("");
   });
 

@@ -120,7 +120,7 @@ it("stops the writer of a volume only once its node has unpacked the new image",
   await expect(release("writer:2", "false")).rejects.toThrow("task");
   expect(await ctr(home, "images", "check")).toMatch(/writer:2-sha256.* true\s*$/m);
   expect((await readyPod("writer")).metadata.uid).toBe(uid);
-  await tri("down -p writer");
+  await tri(`down -p writer -f ${dir}/compose.yaml`);
 });
 
 it("starts the only pod of a dead node on a node that has never reached the registry", SLOW, async () => {

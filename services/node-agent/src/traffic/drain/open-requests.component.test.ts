@@ -95,5 +95,5 @@ it.each<[string, object, object, number, number]>([
     metadata: { name: "web", annotations: { [WARM_UP_SECONDS]: "6" }, ...metadata },
     spec: { containers: [{ image: "web:1" }], ...spec },
   };
-  expect(requestWaitMs(pod as Pod, graceSeconds)).toBe(waitMs);
+  expect(requestWaitMs(pod as unknown as Pod, graceSeconds)).toBe(waitMs);
 });

@@ -16,6 +16,7 @@ import { createCa } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import type { Target } from "../proxy/endpoints.ts";
 import { httpPortsOf } from "../proxy/http-ports.ts";
+import { MAX_QUEUE } from "./balancing.ts";
 import { userListsOf } from "./basic-auth.ts";
 import { ConfigFiles } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
@@ -70,7 +71,9 @@ beforeAll(async () => {
   };
   const { cert, key } = await createCa("test");
   const trust = { "ingress.trusted-proxies": [], "ingress.trusted-proxy-protocol": "x-forwarded" } as const;
-  const proxy = { address: LOCAL, httpPort: ports.http, httpsPort: ports.https, dir, capacity: 100, trust, inner };
+  // A namespace gets half of the capacity.
+  const capacity = 3 * MAX_QUEUE;
+  const proxy = { address: LOCAL, httpPort: ports.http, httpsPort: ports.https, dir, capacity, trust, inner };
   const users = userListsOf(plan.targets, () => ({ auth: Buffer.from("ada:{SHA}5jwS8T0bGzbMyAYQRv3ZINtFGOo=") }));
   const files = proxyFiles(plan, stateOf(false), [{ pem: cert + key, hosts: [] }], proxy, users);
   await new ConfigFiles(dir).replace(files, (path) => haproxy.check(path));
@@ -132,4 +135,13 @@ it("applies passwords and allow lists during a wait, and repeats no request", as
   expect(await send(atHost("password"))).toBe("HTTP 401");
   expect(await send(atHost("open"))).toBe("HTTP 502");
   expect(requests).toBe(1);
+});
+
+it("refuses a request beyond the limit at once, and keeps those that wait", { timeout: 60_000 }, async () => {
+  await setWaiting(true);
+  onTestFinished(() => setWaiting(false));
+  const results = Array.from({ length: MAX_QUEUE + 1 }, () => send(atHost("open")));
+  expect(await Promise.race(results)).toBe("HTTP 503");
+  await startNextPod((_, response) => response.end("next"));
+  expect((await Promise.all(results)).filter((result) => result === "next")).toHaveLength(MAX_QUEUE);
 });
