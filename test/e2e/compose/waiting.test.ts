@@ -179,6 +179,7 @@ describe.concurrent("visitors", { timeout: TIMEOUT_MS }, () => {
     const results = addresses.map((address, index) => post(name, address, `open-${index}`));
     await eventually("the requests are open", () => inWeb(name, "ls", ...results.map((_, i) => `/data/open-${i}`)));
     await kubectl("delete", "pod", "web-0", "-n", name, "--wait=false");
+    expect(await Promise.race([...results, sleep(0, "open")])).toBe("open");
     expect(await Promise.all(results)).toEqual(addresses.map(() => "ok"));
   });
 
