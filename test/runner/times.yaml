@@ -54,6 +54,7 @@ test/e2e/compose/workflow.test.ts: 457
 test/e2e/control-plane/bus.test.ts: 16
 test/e2e/control-plane/elections.test.ts: 8
 test/e2e/control-plane/raft.test.ts: 11
+test/e2e/examples/blog-maintenance.test.ts: unmeasured
 test/e2e/examples/blog.test.ts: 304
 test/e2e/examples/migrators.test.ts: 268
 test/e2e/examples/operator.test.ts: unmeasured

@@ -51,7 +51,9 @@ export async function awaitOpenRequests({ pid, ports }: Listener, timeoutMs: num
   const hasFinished = async (): Promise<boolean> => {
     const elapsedMs = clock.monotonic() - startedAt;
     let isOpen = false;
-    const onLine = (line: string): void => void (isOpen ||= isOpenRequest(line, ports, elapsedMs));
+    const onLine = (line: string): void => {
+      isOpen ||= isOpenRequest(line, ports, elapsedMs);
+    };
     await runProgram(command, { onLine, timeout: LIST_TIMEOUT_MS });
     return !isOpen;
   };
