@@ -88,6 +88,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/guards/machine.component.test.ts": ["containers", "mount"],
   "test/tidy/shell.test.ts": ["shellcheck"],
   "services/cli/src/commands/options/confirm.component.test.ts": ["git"],
+  "services/cli/src/projects/move/two-passes.component.test.ts": ["/usr/bin/python3", "busybox", "root"],
   "services/cli/src/projects/project/commit.component.test.ts": ["git"],
   "test/tidy/tidy.test.ts": ["git"],
 

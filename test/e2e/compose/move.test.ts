@@ -14,6 +14,12 @@ const PORT = 18_493;
 /** Stands in for the SSH client, which Docker runs to reach the socket of another machine. */
 const SSH = '#!/bin/sh\nDOCKER_HOST="$ENGINE" exec docker system dial-stdio\n';
 const RESTART_POLICY = "docker inspect --format {{.HostConfig.RestartPolicy.Name}} $(docker compose ps --all --quiet)";
+const FILES = `dd if=/dev/urandom of=large bs=1M count=50; ln large twin; ln -s large link; mkdir a
+  for i in $(seq 500); do echo 0 >a/$i; done; touch -d @5 a/*; chown -R 12:34 a`;
+/** Creates and deletes files, renames their folder, and rewrites files with the same size and mtime. */
+const WRITER = `cd /named; while sleep 0.3; do i=$((i + 1)); echo $i >new-$i; rm -f new-$((i - 3))
+  echo 1 >a/$i; touch -d @5 a/$i; mv a b; mv b a; done`;
+const DESCRIBE = `cd /named; { find . -exec stat -c "%N %f %u %g %Y %h" {} +; find . -type f -exec md5sum {} +; } | sort`;
 let docker: Docker;
 
 function shellIn(folder: string) {
@@ -65,8 +71,8 @@ beforeAll(async () => {
 }, 400_000);
 afterAll(async () => {
   await docker[Symbol.asyncDispose]();
-  for (const name of ["move-here", "move-far", "move-named", "move-pod", "move-closed", "move-broken", "move-late"])
-    await leaveNamespace(name);
+  for (const name of ["here", "far", "named", "pod", "closed", "broken", "late", "busy"])
+    await leaveNamespace(`move-${name}`);
   rmSync(HOME, { recursive: true });
 });
 
@@ -76,10 +82,12 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const serves = (rows: string) =>
       eventually("the port serves", async () => expect(await sh(`curl -sSm5 127.0.0.1:${PORT}/rows`)).toBe(rows));
     await expect(sh("tri apply --yes")).rejects.toThrow("tri server --with-node --install");
-    await expect(sh("tri apply $INTO")).rejects.toThrow(new RegExp(`the port ${PORT} closes[^]*confirm with --yes`));
+    await expect(sh("tri apply $INTO")).rejects.toThrow(
+      new RegExp(`while the site runs[^]*the port ${PORT} closes[^]*confirm with --yes`),
+    );
     await sh(append("docker compose", "old"));
     await serves("old\n");
-    expect(await sh("tri apply $INTO --yes 2>&1")).toContain("s of downtime");
+    expect(await sh("tri apply $INTO --yes 2>&1")).toMatch(/before the stop[^]*s of downtime/);
     expect(await sh(RESTART_POLICY)).toBe("unless-stopped\n");
     await sh(`${append("tri", "new")}; tri apply --yes`);
     await serves("old\nnew\n");
@@ -89,6 +97,21 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await expect(sh("tri apply $INTO --yes")).rejects.toThrow("either may be newer");
     await sh("docker compose stop; tri apply --no-import");
     expect(await sh(read("tri"))).toBe(everywhere("old", "new"));
+  });
+
+  it("is copied while it writes, also after a killed attempt, and arrives as it has stopped", async () => {
+    const sh = await startSite("move-busy", PORT + 7);
+    const started = "docker inspect --format {{.State.StartedAt}} $(docker compose ps --quiet)";
+    const before = await sh(started);
+    await sh(`docker compose exec -T app sh -ec 'cd /named; ${FILES}'; docker compose exec -d app sh -c '${WRITER}'
+      sleep 3; setsid tri apply $INTO --yes >output 2>&1 & command=$!
+      until tri get pods -n move-busy -o name | grep -q tri-import-named; do sleep 0.2; done; kill -KILL -$command`);
+    expect(await sh(started)).toBe(before);
+    const output = await sh("tri apply $INTO --yes 2>&1");
+    expect(output).toMatch(/named: received [\d.]+ Mi?B[^]*stopping[^]*named: copied [\d.]+ (?:Ki|k)?B of changes/);
+    const original = await sh(`docker run --rm -v move-busy_named:/named only-in-docker sh -c '${DESCRIBE}'`);
+    expect(original).toContain("./new-");
+    expect(await sh(`tri exec -T app sh -c '${DESCRIBE}'`)).toBe(original);
   });
 
   it("returns to Docker when its terminal is closed", async () => {
@@ -139,7 +162,7 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await sh("docker compose exec -T app sh -c 'mkdir -p /named/queue@$(hostname) /data/mnesia/queue@$(hostname)'");
     expect(await sh("! tri apply $INTO --yes 2>&1; rm -r data/mnesia")).toContain("/data/mnesia/queue@");
     const output = await sh("! tri apply $INTO --yes 2>&1");
-    expect(output).toContain("the Docker containers run again");
+    expect(output).toContain("no container was stopped");
     const key = /hostname: "\w+"/.exec(output)![0];
     await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; tri apply $INTO --yes`);
     await sh("tri exec -T app sh -c 'test -d /named/queue@$(hostname)'");

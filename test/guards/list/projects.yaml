@@ -297,6 +297,23 @@
       code: " && [ -e ${STAGING}/new/complete ]"
       without: ""
 
+- file: services/cli/src/projects/move/two-passes.ts
+  destroys: the last changes of a site that moves from Docker, by reusing older content
+  test: services/cli/src/projects/move/two-passes.component.test.ts
+  guards:
+    - it: in the second of its first copy
+      code: "ctime < Number(now) - SETTLED_SECONDS && "
+      without: ""
+    - it: a page that a mapping had changed
+      code: "sync -f .; "
+      without: ""
+    - it: had another's name
+      code: "isIntact && "
+      without: ""
+    - it: changes during the last pass
+      code: (await reader.line()) !== stamp
+      without: (await reader.line()) === ""
+
 - file: libs/release/src/undeclared.ts
   destroys: the services and volumes of another file with the same project name
   test: test/guards/commands.component.test.ts

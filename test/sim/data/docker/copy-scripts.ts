@@ -16,7 +16,7 @@ const SWITCHING = "switching";
 export function copyScripts(world: World, engine: Engine, onStart: (isTransfer: boolean) => void): Tool {
   return async ([uid, text]) => {
     const script = text!.slice(text!.indexOf("\n") + 1);
-    const isTransfer = script === scripts.RECEIVE || script === scripts.UPLOAD;
+    const isTransfer = [scripts.RECEIVE, scripts.RECEIVE_REST, scripts.UPLOAD].includes(script);
     const container = world.machines.map((machine) => machine.containerIn(uid!)).find(Boolean);
     if (container === undefined) throw new TriremeError("NotFound", "the container has stopped");
     const { machine } = container.process;
@@ -32,8 +32,10 @@ export function copyScripts(world: World, engine: Engine, onStart: (isTransfer: 
     if (script === scripts.INSPECT) return { stdout: isSwitching ? SWITCHING : rowsIn(folder) ? "data" : "empty" };
     if (script === scripts.UPLOAD) {
       entries.set("data", new Inode("folder")).set("complete", new Inode("file"));
-      machine.disk.writeRows(entries.get("data")!, rows);
-    } else if (script === scripts.RECEIVE) {
+      // Before its first pass, a move only empties the volume.
+      if (!engine.probed.has(claim)) machine.disk.writeRows(entries.get("data")!, rows);
+    } else if (script === scripts.RECEIVE_REST && !entries.has(IMPORT_STAGING)) return { code: 1 };
+    else if (isTransfer) {
       entries.set(IMPORT_STAGING, staging);
       machine.disk.writeRows(staging, rows);
     } else if (script === scripts.SWITCH) {

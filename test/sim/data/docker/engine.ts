@@ -10,6 +10,8 @@ export class Engine {
   readonly machine: Machine;
   /** The share of the commands that report a failure, before or after they have taken effect. */
   failureRate = 0;
+  /** The claims whose volumes have passed the probe of a move, which then copies them in two passes. */
+  readonly probed = new Set<string>();
   private readonly project: Project;
   private readonly entrypoint: (container: Container) => Promise<void>;
   /** By `NAMESPACE/CLAIM`. */
@@ -64,7 +66,10 @@ export class Engine {
   private readonly run: Tool = async (args) => {
     const { prng } = this.machine.context;
     await currentProcess().work(10, args[0] === "stop" ? 3000 : 300);
-    if (prng.next() >= this.failureRate) return { stdout: this.execute(args) };
+    if (prng.next() >= this.failureRate) {
+      if (args[0] === "run") this.probed.add(/source=([^"]+)/.exec(args.join())![1]!.replace("_", "/"));
+      return { stdout: this.execute(args) };
+    }
     if (prng.int(0, 1) === 0) this.execute(args);
     return { code: 1, stderr: "the connection was lost" };
   };
@@ -78,6 +83,11 @@ export class Engine {
         return args.includes("--all") ? [...this.policies.keys()].join("\n") : "";
       case "container":
         return JSON.stringify(project.services.map((service) => this.inspect(service)));
+      case "version":
+        return "an architecture without a busybox of tri";
+      // Only the probe of a folder runs, since the model of a transfer reads no input.
+      case "run":
+        return "xfs\n1";
       case "update":
         for (const name of args.slice(1)) this.policies.set(name, args[0]!.replace("--restart=", ""));
         return "";

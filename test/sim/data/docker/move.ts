@@ -119,6 +119,7 @@ export class DockerMove {
       if (text.endsWith("returning to the Docker containers")) this.returnToDocker();
     };
     const progress = { note: print, tick() {} } as Progress;
+    engine.probed.clear();
     engine.failureRate = trouble === "broken link" ? 0.15 : 0;
     engine.machine.tools.set("exec", copyScripts(world, engine, onScript));
     note(`USER: tri up${keepsData ? " --no-import" : ""}`);

@@ -2,24 +2,30 @@
 import { existsSync, readFileSync } from "node:fs";
 import { Readable } from "node:stream";
 import { runtimeFolders } from "@trireme/machine";
-import { type DockerData, docker, mountOption } from "../volumes/docker.ts";
+import { type DockerData, READER_LABEL, docker, mountOption, output } from "../volumes/docker.ts";
 import { type Entries, encode } from "../volumes/entries.ts";
 
 export interface DockerShell extends AsyncDisposable {
   run(data: DockerData, script: string, stdin?: AsyncIterable<Buffer>): Promise<string>;
+  /** Like `run`, with a read-only mount and a stream as the output. */
+  read(data: DockerData, script: string, stdin?: Buffer): AsyncIterable<Buffer>;
 }
 
 /** The engine pulls this image if the client has no busybox for its architecture. */
 const PUBLIC_IMAGE = "docker.io/library/busybox:stable";
+/** A log would receive a copy of all data that a script prints. */
+const OPTIONS = ["--rm", "--interactive", "--network=none", "--security-opt=label=disable", "--log-driver=none"];
 
 export async function openDockerShell(): Promise<DockerShell> {
   const imported = await importPinnedBusybox();
+  const argumentsOf = (script: string, ...options: string[]): string[] => {
+    const command = ["/bin/busybox", "sh", "-ec", `/bin/busybox --install -s /bin\ncd /volume\n${script}`];
+    return ["run", ...OPTIONS, ...options, imported ?? PUBLIC_IMAGE, ...command];
+  };
   return {
-    run(data, script, stdin) {
-      const options = ["--rm", "--interactive", "--network=none", "--security-opt=label=disable", mountOption(data)];
-      const command = ["/bin/busybox", "sh", "-ec", `/bin/busybox --install -s /bin\ncd /volume\n${script}`];
-      return docker(["run", ...options, imported ?? PUBLIC_IMAGE, ...command], stdin);
-    },
+    run: (data, script, stdin) => docker(argumentsOf(script, mountOption(data)), stdin),
+    read: (data, script, stdin) =>
+      output(argumentsOf(script, `${mountOption(data)},readonly`, `--label=${READER_LABEL}`), stdin),
     async [Symbol.asyncDispose]() {
       if (imported !== undefined) await Promise.allSettled([docker(["rmi", "--force", imported])]);
     },

@@ -13,7 +13,7 @@ import { podSpecOf, serviceOf } from "../volumes/mounts.ts";
 const GENERATED = /^[\da-f]{12}$/;
 
 /** A generated host name that a service loses in a move. */
-interface LostName {
+export interface LostName {
   readonly service: string;
   readonly hostname: string;
   /** The end of the name of a folder that belongs to the host. */

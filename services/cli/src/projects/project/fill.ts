@@ -57,7 +57,7 @@ export interface Fill {
 
 const ANONYMOUS = /^[0-9a-f]{64}$/;
 const NO_IMPORT = "; or add --no-import to start without this data";
-const NOTHING: Source = { name: "an empty folder", async *read() {} };
+export const NOTHING: Source = { name: "an empty folder", async *read() {} };
 
 /**
  * Returns what an apply may do with a claim: `fill` it because no pod has written to it, `refresh` it because its pods
@@ -328,7 +328,8 @@ export async function fillVolumes(
       ? await importVolume(claim, source, { replace: true, workloads, progress })
       : await fillVolume(claim, source, { isRefresh, workloads, annotations, progress });
     if (isStale) await annotate(claim, annotations);
-    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${shownSource(source)}`);
+    const amount = `${formatBytes(bytes)}${source.isRest ? " of changes" : ""}`;
+    printLine(`volume ${claim.name}: copied ${amount} from ${shownSource(source)}`);
     // A mount of a single file keeps the inode that it started with.
     const stale = workloads.filter(
       (one) => isRefresh && mountsOf(podSpecOf(one), claim.name).some(({ subPath }) => subPath),
@@ -338,7 +339,7 @@ export async function fillVolumes(
   });
 }
 
-function desiredObjects(changes: readonly Change[]): KubeObject[] {
+export function desiredObjects(changes: readonly Change[]): KubeObject[] {
   return changes.filter(({ result }) => result !== "deleted").map(({ manifest }) => manifest.object);
 }
 

@@ -4,7 +4,7 @@ import { serviceName } from "@trireme/compose";
 import type { Plan } from "@trireme/release";
 import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
-import { cliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
@@ -25,6 +25,7 @@ import { type DockerContainer, readDocker } from "../volumes/docker.ts";
 import { checkStopped } from "../volumes/endpoints.ts";
 import { podSpecOf } from "../volumes/mounts.ts";
 import { markMove } from "../volumes/transfer.ts";
+import { planCopiesAhead } from "./copy-ahead.ts";
 import { type Fill, fillVolumes } from "./fill.ts";
 import { removeServices } from "./remove.ts";
 
@@ -57,19 +58,20 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   using _state = announceOnInterrupt("the move is cancelled, and the Docker containers still run");
   progress.note(`${name} is running under Docker; preparing its images and volumes on the nodes`);
   await warmUp(client, name, objects, move.timeoutMs);
+  await using ahead = await planCopiesAhead(fills, progress);
   for (const line of notes) progress.note(printable(line));
   const names = printable(namesOf(planned).join(" "));
-  const copied = fills.flatMap(({ claim, source }) => (source ? claim.name : []));
-  const copy = copied.length === 0 ? "" : `, copies the data of ${copied.join(", ")},`;
+  const late = fills.filter((one) => one.source && !ahead.fills.includes(one));
   await move.confirm(
-    `This stops the Docker containers ${names}${copy} and starts ${name} on the cluster. ` +
+    `${describeMove(name, names, ahead.fills, late)} ` +
       (move.isLocal ? `${closingPorts(planned)} ` : "") +
       "If they are only for development, use --no-import instead.",
   );
-  const old = await read();
-  // Another command may have moved the project meanwhile, and this one would replace its newer data.
-  if (runningAmong(old).length === 0)
-    throw cliError("conflict", `${name} no longer runs under Docker`, { fix: "run this command again" });
+  const lostNames = namesLostOnCluster(await readRunning(name), objects.map(podSpecOf));
+  const rests = await ahead.copy(changes, lostNames, move.checkLock).catch((cause: unknown) => {
+    throw hasProblems(cause) ? new CliError(cause.problems, { cause, outcome: "no container was stopped" }) : cause;
+  });
+  const old = await readRunning(name);
   const sharesFiles = plan.conversion!.volumes.some(({ folder, isReadOnly, nfs }) => nfs ?? (folder && !isReadOnly));
   progress.note(`stopping ${names}`);
   const start = performance.now();
@@ -78,7 +80,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     stopOld: () => stopContainers(old),
     startOld: () => restartContainers(old),
     async copy() {
-      await fillVolumes(fills, changes, progress);
+      await fillVolumes(rests, changes, progress);
       const [running] = await Promise.all([read().then(runningAmong), move.checkPorts()]);
       checkStopped(namesOf(running), `the data of ${name}`);
     },
@@ -97,6 +99,25 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const returning = printable(namesOf(old.filter(returnsAtBoot)).join(" "));
   if (returning !== "")
     progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);
+}
+
+/** Returns the containers of a project. Throws if none runs: another command may have moved it, and has newer data. */
+async function readRunning(project: string): Promise<DockerContainer[]> {
+  const containers = containersOf(project, await readDocker());
+  if (runningAmong(containers).length > 0) return containers;
+  throw cliError("conflict", `${project} no longer runs under Docker`, { fix: "run this command again" });
+}
+
+/** Returns the steps of a move. The `ahead` copies begin before the stop, and the `late` ones after it. */
+function describeMove(project: string, containers: string, ahead: readonly Fill[], late: readonly Fill[]): string {
+  const volumes = (fills: readonly Fill[]): string => fills.map(({ claim }) => claim.name).join(", ");
+  const first = ahead.length > 0 ? `copies the data of ${volumes(ahead)} while the site runs. Then it ` : "";
+  const rest = [
+    ...(ahead.length > 0 ? ["the files that have changed"] : []),
+    ...(late.length > 0 ? [`the data of ${volumes(late)}`] : []),
+  ];
+  const copy = rest.length === 0 ? "" : `, copies ${rest.join(" and ")},`;
+  return `This ${first}stops the Docker containers ${containers}${copy} and starts ${project} on the cluster.`;
 }
 
 /** Describes what the move leaves behind of a container. Throws if its service would lack a part of its folder. */

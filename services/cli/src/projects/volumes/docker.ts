@@ -53,6 +53,9 @@ interface Inspected {
   Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
 }
 
+/** Marks a container in which `tri` only reads data. It may outlast its command. */
+export const READER_LABEL = "trireme.dev/reader";
+
 const FOLDER = "volume";
 const EMPTY_ARCHIVE = "\0".repeat(1024);
 const MAX_MESSAGE = 2000;
@@ -133,7 +136,8 @@ export function runningUsers(
     "folder" in data
       ? type === "bind" && isWritable && (isWithin(source, data.folder) || isWithin(data.folder, source))
       : type === "volume" && source === data.dockerVolume;
-  return (state?.containers ?? []).filter((one) => one.isRunning && one.mounts.some(isUse)).map(({ name }) => name);
+  const users = (state?.containers ?? []).filter((one) => one.isRunning && one.mounts.some(isUse));
+  return users.filter(({ labels }) => labels[READER_LABEL] === undefined).map(({ name }) => name);
 }
 
 export function usersOfData(state: DockerState | undefined, { type, source }: DockerData): string[] {
@@ -188,8 +192,11 @@ async function createContainer(mount: string): Promise<{ id: string; remove: () 
   }
 }
 
-async function* output(args: readonly string[]): AsyncGenerator<Buffer> {
-  const child = startProgram(["docker", ...args], { stdio: ["ignore", "pipe", "pipe"] });
+/** Runs a command of Docker, and streams its output. */
+export async function* output(args: readonly string[], stdin: Buffer = Buffer.alloc(0)): AsyncGenerator<Buffer> {
+  const child = startProgram(["docker", ...args], { stdio: ["pipe", "pipe", "pipe"] });
+  // The exit code reports a command that ends before its input.
+  child.stdin.on("error", () => {}).end(stdin);
   let message = "";
   child.stderr.on("data", (data: Buffer) => (message = (message + data.toString()).slice(0, MAX_MESSAGE)));
   const closed = once(child, "close");

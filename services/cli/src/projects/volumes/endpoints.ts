@@ -24,6 +24,8 @@ export interface Source {
   /** The size of the content, if it is known beforehand. */
   readonly bytes?: number | undefined;
   readonly docker?: DockerData;
+  /** Whether it links to the files that `stageAhead` has copied. */
+  readonly isRest?: boolean;
   read(warn: Warn): Entries;
 }
 

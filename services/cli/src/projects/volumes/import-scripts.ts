@@ -2,6 +2,7 @@
  * Scripts for the busybox of a copy pod. An import only needs {@link UPLOAD}. The others make the copies of `apply` in
  * place, through a staging folder, so that the pods that read them keep running.
  */
+import { posix } from "node:path";
 import { Readable } from "node:stream";
 import { IMPORT_STAGING as STAGING } from "@trireme/contracts";
 import { type Entries, type Entry, MAX_HEADER_ID, encode } from "./entries.ts";
@@ -23,11 +24,21 @@ else echo empty; fi`;
 /** Removes the staging folder, unless it marks an interrupted switch. */
 export const DISCARD = `rm -rf ${STAGING}/new; [ ! -d ${STAGING} ] || [ -e ${STAGING}/switching ] || rmdir ${STAGING}`;
 
-/** Extracts the result of {@link stagedArchive} from stdin. tar alone accepts input that ends between two entries. */
+/** tar alone accepts input that ends between two entries. */
+const EXTRACT = `if tar -xf - --numeric-owner -C ${STAGING}/new && [ -e ${STAGING}/new/complete ]; then sync -f .
+else ${DISCARD}; exit 1; fi`;
+
+/** Extracts the result of {@link stagedArchive} from stdin. */
 export const RECEIVE = `rm -rf ${STAGING}/new
 mkdir -p -m 700 ${STAGING} ${STAGING}/new
-if tar -xf - --numeric-owner -C ${STAGING}/new && [ -e ${STAGING}/new/complete ]; then sync -f .
-else ${DISCARD}; exit 1; fi`;
+${EXTRACT}`;
+
+/** Like {@link RECEIVE}, for an archive that links to the files which a complete one has left in {@link AHEAD}. */
+export const RECEIVE_REST = `rm ${STAGING}/new/complete ${STAGING}/new/attributes-*
+${EXTRACT}`;
+
+/** Entries below this path are staged beside the data, and enter the volume only through a hard link. */
+export const AHEAD = "../ahead";
 
 /**
  * Makes the volume equal to the staged data. Folders that exist on both sides stay in place, because running pods may
@@ -71,8 +82,8 @@ export function stagedArchive(entries: Entries): AsyncGenerator<Buffer> {
     for await (const entry of entries) {
       const { path, type, target = "" } = entry;
       if (path.split("/")[0] === STAGING) continue;
-      yield { ...entry, path: `data/${path}`, target: type === "link" ? `data/${target}` : target };
-      lines.push(...attributeCommands(entry));
+      yield { ...entry, path: posix.join("data", path), target: type === "link" ? posix.join("data", target) : target };
+      if (!path.startsWith(`${AHEAD}/`)) lines.push(...attributeCommands(entry));
       if (lines.length >= LINES_PER_SCRIPT) yield file(`attributes-${scripts++}`, lines.splice(0));
     }
     yield file(`attributes-${scripts}`, lines);

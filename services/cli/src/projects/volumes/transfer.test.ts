@@ -12,7 +12,7 @@ vi.mock("./docker.ts", async (original) => ({ ...(await original<object>()), rea
 /** Copies a volume of Docker, and adds the scripts that run to `scripts`. */
 function fill(scripts: string[], { startsMeanwhile }: { startsMeanwhile: boolean }): Promise<number> {
   const data = { type: "volume", source: "shop_data" };
-  const container = { name: "web", isRunning: false, mounts: [data] };
+  const container = { name: "web", isRunning: false, labels: {}, mounts: [data] };
   const run: RunScript = async (script) => {
     scripts.push(script);
     if (script === RECEIVE) container.isRunning = startsMeanwhile;

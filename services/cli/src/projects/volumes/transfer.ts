@@ -28,7 +28,7 @@ import { type ClaimRef, type RunScript, copyPod, waitUntilGone, withCopyPod } fr
 import { readDocker, usersOfData } from "./docker.ts";
 import { type Destination, type Source, checkStopped } from "./endpoints.ts";
 import { decode, metered } from "./entries.ts";
-import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, UPLOAD, stagedArchive } from "./import-scripts.ts";
+import { DISCARD, FINISH, INSPECT, RECEIVE, RECEIVE_REST, SWITCH, UPLOAD, stagedArchive } from "./import-scripts.ts";
 import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
 import { withProgressBar } from "./progress-bar.ts";
 
@@ -97,7 +97,7 @@ export async function fillVolume(claim: ClaimRef, source: Source, options: FillO
     if (!isRefresh && (await run(INSPECT)) === "data") throw notEmpty(claim, source);
     let bytes: number;
     try {
-      bytes = await send(claim, source, progress, (stdin) => run(RECEIVE, { stdin }));
+      bytes = await send(claim, source, progress, (stdin) => run(source.isRest ? RECEIVE_REST : RECEIVE, { stdin }));
       await checkUsers();
     } catch (thrown) {
       // The next copy also removes the staging folder, so a failure to do it here must not hide the cause.
@@ -109,6 +109,15 @@ export async function fillVolume(claim: ClaimRef, source: Source, options: FillO
     await annotate(claim, { [IMPORT_STATE]: "complete", ...annotations });
     await run(FINISH);
     return bytes;
+  });
+}
+
+/** Copies files into the staging folder of an empty volume, for a later {@link fillVolume}. Returns the bytes copied. */
+export async function stageAhead(claim: ClaimRef, source: Source, options: CopyOptions): Promise<number> {
+  await checkUnused(claim);
+  return withCopyPod(claim, await importPod(claim, options.workloads), async (run) => {
+    if ((await run(INSPECT)) === "data") throw notEmpty(claim, source);
+    return send(claim, source, options.progress, (stdin) => run(RECEIVE, { stdin }));
   });
 }
 
