@@ -12,6 +12,8 @@ export interface Engine {
   readonly url: string;
   /** The path of the engine's network namespace. */
   readonly network: string;
+  /** The process ID of dockerd. */
+  readonly pid: number;
   /** Kills the engine and its containers as a power cut does. */
   readonly powerOff: () => Promise<void>;
   /** Starts it again, in new namespaces. */
@@ -79,12 +81,15 @@ export async function startPrivateEngine(dir: string, settings = {}, setup = ":"
   return {
     url,
     get network() {
-      return daemon.network;
+      return `/proc/${daemon.pid}/ns/net`;
+    },
+    get pid() {
+      return daemon.pid;
     },
     async powerOff() {
       await daemon.kill();
       await removeCgroup(name);
-      for (const path of [config["exec-root"], config.pidfile]) rmSync(path, { recursive: true });
+      for (const path of [config["exec-root"], config.pidfile]) rmSync(path, { recursive: true, force: true });
     },
     async powerOn() {
       daemon = await startDaemon(dir, url, setup);
@@ -94,6 +99,21 @@ export async function startPrivateEngine(dir: string, settings = {}, setup = ":"
       await removeLeftovers(dir);
     },
   };
+}
+
+/** Returns the `setup` that gives the engine in `dir` a link to this machine only, and its address (RFC 2544). */
+export function linkToMachine(dir: string, index: number): { address: string; setup: string[] } {
+  const link = basename(dir);
+  const address = `198.18.${index + 1}.2`;
+  const outer = `nsenter --net=${dir}/outer-network`;
+  const setup = [
+    `${outer} ip link del ${link} 2>/dev/null || true`,
+    `${outer} ip link add ${link} up type veth peer name eth0 netns $$`,
+    `${outer} ip address add 198.18.${index + 1}.1/30 dev ${link}`,
+    `ip address add ${address}/30 dev eth0`,
+    "ip link set eth0 up",
+  ];
+  return { address, setup };
 }
 
 async function startDaemon(dir: string, url: string, setup: string) {
@@ -136,7 +156,7 @@ exec unshare --net sh -ec 'ip link set lo up; ${setup}; exec dockerd --config-fi
     throw error;
   }
   const pid = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8").trim();
-  return { network: `/proc/${pid}/ns/net`, kill };
+  return { pid: Number(pid), kill };
 }
 
 /** Returns the mounted cgroup hierarchies. */

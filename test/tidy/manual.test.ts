@@ -2,10 +2,11 @@
  * Goal: the manual is readable as Markdown and agrees with the code. Method: each rule runs on the documents and on
  * planted violations; documented commands go through the parser of `tri`; the reference is generated and compared.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ALIASES } from "../../services/cli/src/commands/conventions.ts";
+import { parseLines, renderTable } from "../bench/events/table.ts";
 import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
 import { rejectionOf } from "./parser.ts";
@@ -107,6 +108,15 @@ describe("the manual", () => {
     if (process.env.UPDATE === "1") writeFileSync(path, plot);
     expect(plot.match(/(?:leader|follower) lost/g)).toHaveLength(6);
     expect(readFileSync(path, "utf8")).toBe(plot);
+  });
+
+  it("has exactly the saved figures of `tri bench events` in the README; UPDATE=1 rewrites its table", () => {
+    const path = join(ROOT, "README.md");
+    const saved = join(ROOT, "docs/data/events.jsonl");
+    const table = renderTable(parseLines(existsSync(saved) ? readFileSync(saved, "utf8") : ""));
+    const place = /(?<=<!-- table of events -->\n\n)[^]*(?=<!-- end of table -->)/;
+    if (process.env.UPDATE === "1") writeFileSync(path, readFileSync(path, "utf8").replace(place, table));
+    expect(place.exec(readFileSync(path, "utf8"))?.[0]).toBe(table);
   });
 
   it("has a plot of a rush; UPDATE=1 rewrites it", () => {

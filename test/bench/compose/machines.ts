@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { VERSION, sleep } from "@trireme/base";
 import { attachDisk } from "@trireme/cli";
 import { cgroupRoots, createCgroup, removeCgroup } from "@trireme/machine";
-import { composePath, startPrivateEngine } from "../../containers/engine.ts";
+import { composePath, linkToMachine, startPrivateEngine } from "../../containers/engine.ts";
 import { type Any, CLUSTER, ROOT, status, triOk } from "../../e2e/cluster.ts";
 import { type Finished, eventually, expectThat, must, run, within } from "../../e2e/process.ts";
 import { type Site, composeFile } from "./application.ts";
@@ -90,18 +90,12 @@ async function startEngine({ cleanup, folder, hasDisks, images }: Lab, index: nu
   const cgroup = `/${link}-machine`;
   createCgroup(`${cgroup}/system`);
   cleanup.defer(() => removeCgroup(cgroup));
-  // In the range for benchmarks (RFC 2544).
-  const address = `198.18.${index + 1}.2`;
-  const outer = `nsenter --net=${dir}/outer-network`;
+  const { address, setup: linkSetup } = linkToMachine(dir, index);
   const setup = [
     ...cgroupRoots().map((root) => `echo 0 >${root}${cgroup}/system/cgroup.procs`),
     // Overlay networks write to /var/lib/docker, whatever the engine's data-root is.
     "mount -t tmpfs tmpfs /var/lib",
-    `${outer} ip link del ${link} 2>/dev/null || true`,
-    `${outer} ip link add ${link} up type veth peer name eth0 netns $$`,
-    `${outer} ip address add 198.18.${index + 1}.1/30 dev ${link}`,
-    `ip address add ${address}/30 dev eth0`,
-    "ip link set eth0 up",
+    ...linkSetup,
   ];
   const settings = { iptables: true, "ip-forward": true, "data-root": data, "cgroup-parent": `${cgroup}/containers` };
   const engine = await startPrivateEngine(dir, settings, setup.join("; "));

@@ -67,7 +67,7 @@ const until = <T>(what: string, probe: () => Promise<T> | T): Promise<T> =>
   within(300_000, what, () => sleep(1_000).then(probe));
 
 /** Returns the machine to which this one sends the packets for an address. A host's MAC ends like its address. */
-async function holderOf(address: string): Promise<string | undefined> {
+export async function holderOf(address: string): Promise<string | undefined> {
   const row = readFileSync("/proc/net/arp", "utf8")
     .split("\n")
     .find((line) => line.startsWith(`${address} `));

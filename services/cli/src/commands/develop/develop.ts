@@ -41,6 +41,7 @@ function testCommand(): Command {
 const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   backup: ["mkfs.ext4", "mkfs.xfs", "pg_ctlcluster", "restic", "rsync"],
   compose: ["curl", "dockerd", "mkfs.ext4"],
+  events: ["dockerd", "rclone", "restic", "rsync"],
   failover: ["mkfs.ext4", "rclone", "restic", "rsync"],
   "failover-ceph": CEPH_PROGRAMS,
   store: ["etcd", "etcdctl"],
