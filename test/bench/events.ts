@@ -39,6 +39,10 @@ function selected<Key extends string>(choices: Record<Key, unknown>): Key[] {
 
 const lines: Line[] = [];
 
+/** Keeps only the last error of each kind of request. */
+const format = (line: Line): string =>
+  JSON.stringify({ bench: "events", ...line }, (key, value) => (key === "errors" ? value.slice(-1) : value));
+
 function measureOf(system: Line["system"]): Measure {
   return async (event: Event, url, cause) => {
     const visitor = new BlogVisitor(url);
@@ -51,7 +55,7 @@ function measureOf(system: Line["system"]): Measure {
     const tallies = await visitor.during(() => cause().then(works));
     const seconds = Math.round((performance.now() - began) / 1000);
     lines.push({ system, event, load: loadavg()[0]!, seconds, lost: (await visitor.lost()).length, ...tallies });
-    console.log(JSON.stringify({ bench: "events", ...lines.at(-1) }));
+    console.log(format(lines.at(-1)!));
   };
 }
 
@@ -62,6 +66,6 @@ try {
   if (words.includes("save") && lines.length > 0) {
     const earlier = existsSync(SAVED) ? parseLines(readFileSync(SAVED, "utf8")) : [];
     const kept = earlier.filter((old) => !lines.some((one) => one.system === old.system && one.event === old.event));
-    writeFileSync(SAVED, [...kept, ...lines].map((line) => `${JSON.stringify(line)}\n`).join(""));
+    writeFileSync(SAVED, [...kept, ...lines].map((line) => `${format(line)}\n`).join(""));
   }
 }

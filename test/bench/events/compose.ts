@@ -11,8 +11,8 @@ import { type Event, type Measure, OUTAGE_MS } from "./table.ts";
 export const BLOG = join(ROOT, "deploy/examples/blog");
 export const COMPOSE_FILES = ["-f", join(BLOG, "compose.yaml"), "-f", join(import.meta.dirname, "compose.yaml")];
 export const COMPOSE_PORT = 18_090;
-/** The user of the backend. */
-const APP = 10_001;
+/** The users that write the volumes. Docker gives a new volume to root. */
+const OWNERS = { uploads: 10_001, data: 10_002 };
 const ENGINE = "/var/tmp/trireme-bench2";
 const timeoutMs = 600_000;
 
@@ -30,11 +30,14 @@ export async function startBlog(env: Readonly<Record<string, string>>) {
     must(program, [...COMPOSE_FILES, ...command.split(" ")], { env: { ...env, ...variables }, timeoutMs });
   await must("docker", ["load", "--input", await buildImages()], { env, timeoutMs });
   await compose("create");
-  const uploads = (await must("docker", ["volume", "inspect", "-f{{.Mountpoint}}", "blog_uploads"], { env })).trim();
-  // Docker gives a new volume to root.
-  chownSync(uploads, APP, APP);
-  await compose("up --detach --wait");
-  return { compose, uploads };
+  const folderOf = async (volume: string): Promise<string> =>
+    (await must("docker", ["volume", "inspect", "--format={{.Mountpoint}}", `blog_${volume}`], { env })).trim();
+  for (const [volume, user] of Object.entries(OWNERS)) chownSync(await folderOf(volume), user, user);
+  await compose("up --detach --wait").catch(async (thrown: unknown) => {
+    console.error(await compose("logs --tail=20"));
+    throw thrown;
+  });
+  return { compose, uploads: await folderOf("uploads") };
 }
 
 export async function runCompose(events: readonly Event[], measure: Measure): Promise<void> {

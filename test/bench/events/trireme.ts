@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { sleep } from "@trireme/base";
 import { freshCopyOf } from "@trireme/contracts";
 import { startDocker } from "../../containers/docker.ts";
-import { cachedStatus, getJson, isReady, livePods, tri, triOk } from "../../e2e/cluster.ts";
+import { cachedStatus, getJson, isReady, livePods, tri } from "../../e2e/cluster.ts";
 import { expectThat, must, within } from "../../e2e/process.ts";
 import { MACHINES, holderOf } from "../failover/machines.ts";
 import { BLOG, COMPOSE_FILES, COMPOSE_PORT, buildImages, startBlog } from "./compose.ts";
@@ -22,11 +22,16 @@ const MOVED_UPLOADS = { count: 2000, bytes: 1_000_000 };
 const until = <T>(what: string, probe: () => Promise<T>): Promise<T> =>
   within(300_000, what, () => sleep(1000).then(probe));
 
-async function apply(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
-  const { code, stdout, stderr } = await tri(["apply", "--no-build", ...args], { env, timeoutMs: 900_000 });
-  expectThat(code === 0, `tri apply: exit ${code}\n${stdout}\n${stderr}`);
+/** Runs `tri` with time for a busy machine, and throws if it fails. */
+async function command(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
+  console.error(`${new Date().toISOString()} tri ${args.join(" ")}`);
+  const { code, stdout, stderr } = await tri(args, { env, timeoutMs: 900_000 });
+  expectThat(code === 0, `tri ${args.join(" ")}: exit ${code}\n${stdout}\n${stderr}`);
   return stdout;
 }
+
+const triOk = (...args: string[]): Promise<string> => command(args);
+const apply = (args: readonly string[], env = {}): Promise<string> => command(["apply", "--no-build", ...args], env);
 
 const machinesOf = async (selector: string): Promise<string[]> =>
   (await livePods(selector, "blog")).filter(isReady).map(({ spec }) => spec.nodeName);
