@@ -33,7 +33,7 @@ const shell = {
     const [[code], message] = await ended;
     if (code !== 0) throw new Error(message);
   },
-} as DockerShell;
+} satisfies Pick<DockerShell, "read"> as unknown as DockerShell;
 
 /** Longer than a file needs to count as settled. */
 const settle = (): Promise<void> => sleep(3100);

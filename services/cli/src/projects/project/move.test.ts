@@ -108,7 +108,7 @@ const hasSwitched = (): boolean => run.mock.calls.some(([, script]) => script.in
 beforeEach(() => {
   vi.resetAllMocks();
   vi.mocked(listMembers).mockResolvedValue([WEB] as never);
-  vi.mocked(openDockerShell).mockResolvedValue({ run, async [Symbol.asyncDispose]() {} });
+  vi.mocked(openDockerShell).mockResolvedValue({ run, read: vi.fn(), async [Symbol.asyncDispose]() {} });
   vi.mocked(lockMove).mockResolvedValue({ check: checkLock, async [Symbol.asyncDispose]() {} });
   setContainer({});
 });
