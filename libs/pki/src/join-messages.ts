@@ -22,7 +22,9 @@ export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
 export const MOVE_PATH = "/trireme/v1/move";
 
 /** The newest format of stored objects that this release reads. Each server reports it in its host record. */
-export const STORAGE_FORMAT = 8;
+export const STORAGE_FORMAT = 9;
+/** The first format with `isHandOver` in the request of a claim. */
+export const HAND_OVER_FORMAT = 9;
 /** The format of 0.5.0, the first release. */
 export const FIRST_STORAGE_FORMAT = 8;
 

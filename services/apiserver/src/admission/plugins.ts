@@ -37,6 +37,7 @@ import { settings } from "./settings.ts";
 import {
   defaultStorageClass,
   deletedVolumeQuota,
+  handOverFormat,
   maxLoss,
   namespaceIdentityAccess,
   persistentVolumeClaimResize,
@@ -90,6 +91,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     persistentVolumeClaimResize,
     deletedVolumeQuota,
     maxLoss,
+    handOverFormat,
     singleWriter,
     folderOwners,
     defaultIngressClass,

@@ -21,7 +21,9 @@ import {
   isKeptForUndo,
   parseMaxLoss,
 } from "@trireme/contracts";
+import { HAND_OVER_FORMAT } from "@trireme/pki";
 import type { Authorizer } from "../../auth/authorizer.ts";
+import { serverOlderThan } from "../../auth/node/host-records.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";
 
@@ -61,6 +63,20 @@ export const maxLoss: AdmissionPlugin = {
       throw forbidden(resource, metadata.name, `${MAX_LOSS} must be a time such as 90s or 2m, ${MAX_LOSS_RANGE}`);
     const isAlone = [...cluster.list(NODES as Resource)].length < 2;
     return isAlone ? [`the max_loss of ${metadata.name} has no effect until a second node can hold its copy`] : [];
+  },
+};
+
+/** Rejects the request of a hand-over while a server would drop its field `isHandOver`. */
+export const handOverFormat: AdmissionPlugin = {
+  name: "HandOverFormat",
+  appliesTo: ({ resource, subresource }) => isCore(resource, "persistentvolumeclaims") && subresource === undefined,
+  validate({ cluster, object, old, resource }) {
+    const isHandOver = (claim?: KubeObject) => (claim as PersistentVolumeClaim | undefined)?.spec?.replace?.isHandOver;
+    if (!isHandOver(object) || isHandOver(old)) return [];
+    const server = serverOlderThan(HAND_OVER_FORMAT, (listed, namespace) => cluster.list(listed, namespace));
+    if (server === undefined) return [];
+    const reason = `spec.replace.isHandOver: server ${server} runs an earlier release; finish the upgrade first`;
+    throw forbidden(resource, object.metadata.name, reason);
   },
 };
 
