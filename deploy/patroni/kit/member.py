@@ -143,6 +143,12 @@ class Member(Patroni):
 
         threading.Thread(target=hand_over, daemon=True).start()
 
+    def _shutdown(self):
+        """Patroni would leave the port of its stopped API open, and the standbys' election would wait 2 s for it."""
+        self.api.shutdown()
+        self.api.server_close()
+        super()._shutdown()
+
 
 def report_readiness(handler):
     """`GET /ready`. Patroni's `/readiness` also passes for a standby that cannot replicate."""

@@ -480,8 +480,9 @@ export const FOLDERS_CHECKED = annotation("trireme.dev/folders-checked", "Node",
 /** Set just before the agent restarts. The new agent removes it when it registers. */
 export const AGENT_RESTARTING = annotation("trireme.dev/agent-restarting", "Node", "client", "boolean");
 /**
- * `Requested` by a drain or a shutdown, `Moving` while the node's volumes with `max_loss` move to other nodes, and then
- * `Finished`. The agent removes it once the node is neither cordoned nor shutting down.
+ * `Requested` by a drain or a shutdown, `Moving` while the node's replicas, primaries and volumes move to other nodes,
+ * and then `Finished`. A shutdown sets `Copied` after the last copies of the volumes that have stayed. The node takes no
+ * new pods meanwhile. An uncordon removes it, and so does the agent of a node that is neither cordoned nor shutting down.
  */
 export const HAND_OVER = annotation(
   "trireme.dev/hand-over",

@@ -1,30 +1,19 @@
 import {
-  DEPLOYMENTS,
   type KubeObject,
   type LabelSelector,
   NODES,
   type Node,
   PODS,
   type Pod,
-  REPLICASETS,
   controllerOf,
   formatLabelSelector,
-  isPodReady,
   isPodTerminal,
   keyOf,
   resourceForKind,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import {
-  handOverOf,
-  handOverPatch,
-  isComposeService,
-  isMovable,
-  leavingPatch,
-  startsFirst,
-  unsavedPaths,
-} from "@trireme/contracts";
+import { handOverOf, handOverPatch, isComposeService, msWhileLeaving, unsavedPaths } from "@trireme/contracts";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {
@@ -60,8 +49,6 @@ const POLL_MS = 250;
 const BLOCKED_MS = 60_000;
 /** How long to wait for a controller or the scheduler. Covers a change of leader, and the first backoff of a Job. */
 const CONTROLLER_MS = 20_000;
-/** How long a pod stays for its replacement. Below `LEAVING_MS`, after which a late replacement would be deleted. */
-const START_MS = 180_000;
 
 /** Cordons or uncordons a node. Returns whether it changed. */
 export async function setUnschedulable(client: ApiClient, name: string, unschedulable: boolean): Promise<boolean> {
@@ -69,6 +56,11 @@ export async function setUnschedulable(client: ApiClient, name: string, unschedu
   if (((await nodes.get(name)).spec?.unschedulable ?? false) === unschedulable) return false;
   await nodes.patch(name, { type: "merge", body: { spec: { unschedulable: unschedulable || null } } });
   return true;
+}
+
+/** Whether a node has the taint which shows that the control plane's caches have observed a cordon or a hand-over. */
+export function isCordonObserved({ spec }: Node): boolean {
+  return (spec?.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unschedulable");
 }
 
 /** Returns the pods that a drain evicts, in order, and a message for each flag that it requires but lacks. */
@@ -118,14 +110,18 @@ function describeLosses(pod: Pod): string[] {
 }
 
 /**
- * Requests that the volumes with `max_loss` leave a node, and waits until the controller has moved those that can move.
- * Also returns if no controller or no server responds. Throws Timeout.
+ * Requests the hand-over of a node, and waits until the controller has moved all that can move. Also returns if no
+ * controller or no server responds, and once `isFutile` is true. Throws Timeout.
  */
-export async function handOver(context: Omit<DrainContext, "report">, node: string): Promise<void> {
+export async function handOver(
+  context: Omit<DrainContext, "report">,
+  node: string,
+  isFutile = (): boolean => false,
+): Promise<void> {
   const nodes = context.client.resource<Node>(NODES);
   let isRequested = false;
   let movingAt = context.now();
-  await poll(context, `the volumes of node ${node} to move`, Infinity, async () => {
+  await poll(context, `the hand-over of node ${node}`, Infinity, async () => {
     try {
       const phase = handOverOf(await (isRequested ? nodes.get(node) : nodes.patch(node, handOverPatch("Requested"))));
       isRequested = true;
@@ -134,7 +130,7 @@ export async function handOver(context: Omit<DrainContext, "report">, node: stri
     } catch (thrown) {
       if (hasCode(thrown, "Forbidden") || hasCode(thrown, "NotFound")) throw thrown;
     }
-    return context.now() - movingAt >= CONTROLLER_MS;
+    return isFutile() || context.now() - movingAt >= CONTROLLER_MS;
   });
 }
 
@@ -145,19 +141,17 @@ export async function handOver(context: Omit<DrainContext, "report">, node: stri
  */
 export async function drainNode(context: DrainContext, node: string, options: DrainOptions): Promise<void> {
   const { client, report } = context;
-  // Wait for the taint, which shows that the control plane's caches have observed the cordon.
-  await poll(context, `the taint of node ${node}`, CONTROLLER_MS, async () => {
-    const { spec } = await client.resource<Node>(NODES).get(node);
-    return (spec?.taints ?? []).some(({ key }) => key === "node.kubernetes.io/unschedulable");
-  });
+  await poll(context, `the taint of node ${node}`, CONTROLLER_MS, async () =>
+    isCordonObserved(await client.resource<Node>(NODES).get(node)),
+  );
   const { pods, refusals } = await podsToDrain(client, node, options);
   if (refusals.length > 0) throw new TriremeError("BadRequest", refusals.join("\n"));
   const queue = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined);
-  const replaced = await startReplacements(context, queue, options);
   const blocked = new Set<Pod>();
   while (queue.length > 0) {
     const pod = queue.shift()!;
-    const siblings = replaced.has(pod) ? [] : await siblingsOf(client, pod);
+    // A leaving pod has its replacement already.
+    const siblings = msWhileLeaving(pod, context.now()) > 0 ? [] : await siblingsOf(client, pod);
     const isEvicted = await poll(context, `the eviction of pod ${keyOf(pod)}`, BLOCKED_MS, async () => {
       const reason = await evict(client, pod, options);
       if (reason === undefined) return true;
@@ -178,47 +172,8 @@ export async function drainNode(context: DrainContext, node: string, options: Dr
   }
 }
 
-/**
- * Marks the ready, stateless pods of compose services as leaving, and waits until their ReplicaSets have replaced and
- * deleted them. Returns the marked pods. Those whose replacement has no node or is late still need an eviction.
- */
-async function startReplacements(
-  context: DrainContext,
-  pods: readonly Pod[],
-  options: DrainOptions,
-): Promise<ReadonlySet<Pod>> {
-  const { client, now } = context;
-  const deadlines = new Map<Pod, number>();
-  for (const pod of pods.filter((one) => isMovable(one) && isPodReady(one))) {
-    const siblings = await siblingsOf(client, pod);
-    // The right to evict a pod does not include the right to change it.
-    if (!(await ignoring(["NotFound", "Conflict", "Forbidden"], markIfStartsFirst(context, pod)))) continue;
-    const deadline = now() + START_MS;
-    const replacement = await waitForReplacement(context, pod, siblings, options);
-    deadlines.set(pod, replacement !== undefined && !replacement.spec.nodeName ? now() : deadline);
-  }
-  for (const [pod, deadline] of deadlines) {
-    const { name, namespace, uid } = pod.metadata;
-    await poll(context, `the replacement of pod ${keyOf(pod)} to start`, deadline - now(), async () => {
-      const live = await ignoring("NotFound", client.resource<Pod>(PODS, namespace).get(name));
-      return live?.metadata.uid !== uid || live?.metadata.deletionTimestamp !== undefined;
-    });
-  }
-  return new Set(deadlines.keys());
-}
-
-/** Marks a pod as leaving if its Deployment permits a surge. Returns whether it did. */
-async function markIfStartsFirst({ client, now }: DrainContext, pod: Pod): Promise<boolean> {
-  const { name, namespace } = pod.metadata;
-  const owner = controllerOf(await client.resource<KubeObject>(REPLICASETS, namespace).get(controllerOf(pod)!.name));
-  const deployment = owner && (await client.resource<KubeObject>(DEPLOYMENTS, namespace).get(owner.name));
-  if (deployment === undefined || !startsFirst(deployment)) return false;
-  await client.resource(PODS, namespace).patch(name, { type: "merge", body: leavingPatch(pod, now()) });
-  return true;
-}
-
 /** Evicts a pod. Returns the reason if a budget forbids it. */
-async function evict(client: ApiClient, pod: Pod, options: DrainOptions): Promise<string | undefined> {
+export async function evict(client: ApiClient, pod: Pod, options: DrainOptions): Promise<string | undefined> {
   const { name, namespace, uid = "" } = pod.metadata;
   const { gracePeriod = -1, disableEviction = false } = options;
   const deleteOptions = { preconditions: { uid }, ...(gracePeriod < 0 ? {} : { gracePeriodSeconds: gracePeriod }) };
@@ -239,7 +194,7 @@ async function waitForReplacement(
   pod: Pod,
   before: readonly Pod[],
   options: DrainOptions,
-): Promise<Pod | undefined> {
+): Promise<void> {
   // A StatefulSet pod's replacement has the same name, so it is created only once this pod is gone.
   if (controllerOf(pod)?.kind === "StatefulSet") {
     await waitUntilGone(context, pod, Number(pod.spec.terminationGracePeriodSeconds ?? 0) * 1000, options);
@@ -247,14 +202,12 @@ async function waitForReplacement(
   const known = new Set(before.map(({ metadata }) => metadata.uid));
   const isDecided = ({ status }: Pod): boolean =>
     (status?.conditions ?? []).some(({ type, reason }) => type === "PodScheduled" && reason !== "SchedulingGated");
-  let replacement: Pod | undefined;
   await poll(context, `the replacement of pod ${keyOf(pod)}`, CONTROLLER_MS, async () => {
     const siblings = await siblingsOf(context.client, pod);
-    replacement = siblings.find((one) => !known.has(one.metadata.uid) && isDecided(one));
+    const replacement = siblings.find((one) => !known.has(one.metadata.uid) && isDecided(one));
     if (replacement !== undefined) context.report({ type: "replaced", pod, replacement });
     return replacement !== undefined;
   });
-  return replacement;
 }
 
 async function waitUntilGone(context: DrainContext, pod: Pod, withinMs: number, options: DrainOptions): Promise<void> {

@@ -49,7 +49,9 @@ export {
   type DrainEvent,
   type DrainOptions,
   drainNode,
+  evict,
   handOver,
+  isCordonObserved,
   podsToDrain,
   setUnschedulable,
 } from "./drain.ts";

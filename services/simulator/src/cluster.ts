@@ -1,8 +1,7 @@
-import { type Event, type KubeObject, PERSISTENTVOLUMES, type Resource } from "@trireme/api";
+import { type Event, type KubeObject, type Resource } from "@trireme/api";
 import { type MemoryApi, type MemoryApiOptions, startMemoryApi } from "@trireme/apiserver";
 import { type Prng, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { needsHandOver } from "@trireme/contracts";
 import { type DrainEvent, type DrainOptions, drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { createControllersApp } from "@trireme/controllers";
 import { createSchedulerApp } from "@trireme/scheduler";
@@ -102,8 +101,7 @@ export class SimulatedCluster {
     const context = { client: this.client, now: () => time.now(), sleep, deadline: Infinity, report };
     for (const node of nodes) await setUnschedulable(this.client, node, true);
     for (const node of nodes) {
-      if (!options.podSelector && needsHandOver(node, this.api.objects(PERSISTENTVOLUMES)))
-        await handOver(context, node);
+      if (!options.podSelector) await handOver(context, node);
       await drainNode(context, node, options);
     }
   }

@@ -10,7 +10,7 @@ import {
   isPodReady,
 } from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
-import { FORECAST_RESOURCES, setUnschedulable } from "@trireme/controller";
+import { FORECAST_RESOURCES, handOver, setUnschedulable } from "@trireme/controller";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { SimulatedCluster } from "./cluster.ts";
@@ -128,6 +128,23 @@ describe("a drain", { timeout: 120_000 }, () => {
     expect(await drain(started)).toBeLessThan(20);
     expect(started.nodesOf("web") + started.nodesOf("api")).toBe("bbb");
     expect(started.seen).toEqual({ created: 3, fewestReady: 3, most: 6 });
+  });
+
+  it("lets the node take pods again after an uncordon, without its agent", async () => {
+    const started = await startCluster([service("web", 1)]);
+    await drain(started);
+    await started.uncordon("a");
+    await started.wait(20);
+    expect(started.nodesOf("web")).toBe("a");
+  });
+
+  it("has the same steps as a shutdown, which sets no cordon", async () => {
+    const { cluster, nodesOf, seen, time, uncordon } = await startCluster([service("web", 2), service("api", 1)]);
+    await uncordon("b");
+    const sleep = (ms: number) => sleepOn(time, ms);
+    await time.run(handOver({ client: cluster.client, now: () => time.now(), sleep, deadline: Infinity }, "a"));
+    expect(nodesOf("web") + nodesOf("api")).toBe("bbb");
+    expect(seen).toEqual({ created: 3, fewestReady: 3, most: 6 });
   });
 
   it("never runs two pods of a service that stops first", async () => {

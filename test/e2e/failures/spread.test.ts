@@ -75,7 +75,7 @@ it("drains the machine of a service's only replica", TIMEOUT, async () => {
   const [node] = await nodesOf("api");
   await withoutFailure(PORTS.api, async () => {
     const output = await tri(`node drain ${node}`);
-    expect(output).toMatch(/^pod\/api-\S+ replaced by api-\S+ on server\d$/m);
+    expect(output).toMatch(/^pod\/api-\S+ handed over$/m);
     expect(output).not.toContain("DOWN FOR");
   });
   expect(await nodesOf("api")).toEqual([expect.not.stringContaining(node!)]);

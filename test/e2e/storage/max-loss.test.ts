@@ -204,20 +204,26 @@ it("stops a drain whose move fails, and keeps the service running", LONG, async 
   await tri(`node uncordon ${home}`);
 });
 
-it("takes a last copy before a shutdown if no node can take over, and waits for its node", LONG, async () => {
-  const before = await protectedVolume();
-  const home = homeOf(before);
-  const others = MACHINES.filter((name) => name !== home).join(" ");
-  await tri(`node cordon ${others}`);
-  const began = Date.now();
-  await tri(`local shutdown ${home}`);
-  expect(Date.now() - began).toBeLessThan(30_000);
-  expect(freshCopyOf(await volume())!.at / 1000).toBeGreaterThan(Math.max(...secondsIn(before.spec.local!.path)));
-  await tri(`node uncordon ${others}`);
-  await sleep(30_000);
-  await tri(`local start ${home}`);
-  expect(homeOf(await protectedVolume())).toBe(home);
-});
+it(
+  "takes a last copy before a shutdown if no node can take over, and fails over as after a power cut",
+  LONG,
+  async () => {
+    const before = await protectedVolume();
+    const home = homeOf(before);
+    const others = MACHINES.filter((name) => name !== home).join(" ");
+    await tri(`node cordon ${others}`);
+    const began = Date.now();
+    await tri(`local shutdown ${home}`);
+    expect(Date.now() - began).toBeLessThan(30_000);
+    expect(freshCopyOf(await volume())!.at / 1000).toBeGreaterThan(Math.max(...secondsIn(before.spec.local!.path)));
+    await tri(`node uncordon ${others}`);
+    // This waits for less than the five minutes of a reboot.
+    expect(secondsIn(await continued(before))).toEqual(expect.arrayContaining(secondsIn(before.spec.local!.path)));
+    await tri(`local start ${home}`);
+    await advised("tar");
+    rmSync(join(HOSTS, home, "local-path/_set-aside"), { recursive: true });
+  },
+);
 
 it("leads to the newest data after the cluster's state has returned to before a failover", LONG, async () => {
   const before = await protectedVolume();

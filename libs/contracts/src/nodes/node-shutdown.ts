@@ -1,4 +1,4 @@
-import { AGENT_RESTARTING, type Node, findCondition } from "@trireme/api";
+import { AGENT_RESTARTING, HAND_OVER, type Node, findCondition } from "@trireme/api";
 
 /** Message that the kubelet sets on the Ready condition during graceful node shutdown. */
 export const NODE_SHUTTING_DOWN = "node is shutting down";
@@ -11,9 +11,13 @@ export function isShuttingDown({ status }: Node): boolean {
 /** The reason of the condition Ready of a node that has become unreachable during its shutdown. */
 export const NODE_SHUT_DOWN = "NodeShutDown";
 
-/** Whether an unreachable node was shut down, drained, or is restarting its agent. */
+/**
+ * Whether the volumes of an unreachable node wait for a reboot: it was shut down, drained, or is restarting its agent.
+ * The wait only spares writes, so it does not apply after a shutdown that has copied all of them.
+ */
 export function isExpectedBack(node: Node): boolean {
   const isShutDown = findCondition(node.status, "Ready")?.reason === NODE_SHUT_DOWN;
+  if (isShutDown && node.metadata.annotations?.[HAND_OVER] === "Copied") return false;
   return isShutDown || node.spec?.unschedulable === true || isAgentRestarting(node);
 }
 

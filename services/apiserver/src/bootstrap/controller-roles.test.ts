@@ -109,6 +109,8 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "delete nodes",
     "delete pods",
     "list pods",
+    "patch pods",
+    "create pods/eviction",
     "patch nodes",
     "patch persistentvolumes",
     "create projectrestores.trireme.dev",

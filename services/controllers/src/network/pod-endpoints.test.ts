@@ -64,6 +64,19 @@ it.each([
   expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready: serving, serving } }] }]);
 });
 
+it("takes a primary out of service while its node shuts it down", () => {
+  const labels = { ...PRIMARY_LABELS, ...scopeLabels("db-g1") };
+  const conditions = [{ type: "DisruptionTarget", status: "True", reason: "TerminationByKubelet" }];
+  const { groups } = endpointGroups({
+    service: { metadata: { name: "db" }, spec: { selector: PRIMARY_LABELS } },
+    pods: [{ ...pod, metadata: { name: "db-0", labels }, status: { ...pod.status, conditions } }],
+    nodeOf: (name) => ({ metadata: { name }, status: { conditions: [{ type: "Ready", status: "False" }] } }),
+    lockOf: (name) => ({ metadata: { name, annotations: { leader: "db-0" } } }),
+    now: 0,
+  });
+  expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready: false } }] }]);
+});
+
 describe("a pod whose node has missed its heartbeats", () => {
   const nodeWith = (status: string, reason = ""): Node => ({
     metadata: { name: "n" },

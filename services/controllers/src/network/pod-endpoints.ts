@@ -120,6 +120,8 @@ function servesByLock({ lockOf, nodeOf }: EndpointSources, pod: Pod): boolean | 
   const lock = lockOf?.(scope);
   // Its generation has ended.
   if (lock === undefined) return false;
+  // A primary refuses connections from its stop signal on, and releases its lock only afterwards.
+  if (isEndedByNode(pod)) return false;
   if (!isPrimary(pod)) return undefined;
   // It refuses connections from the start of its shutdown, and releases the lock only at the end.
   if (isEndedByNode(pod)) return false;

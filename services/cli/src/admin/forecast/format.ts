@@ -69,3 +69,11 @@ function duration(seconds: number | null): string {
   if (seconds === null) return "<indefinite>";
   return seconds < 120 ? `${seconds}s` : `${Math.round(seconds / 60)}m`;
 }
+
+/** Returns the workloads that lose all their ready pods, and whose new pods get no node. */
+export function stoppedServices({ moves, unavailable }: Forecast): string[] {
+  return unavailable.flatMap(({ downSeconds, namespace, workload }) => {
+    const isPending = moves.some((one) => one.pending && one.namespace === namespace && one.workload === workload);
+    return downSeconds === null && isPending ? `${workload.split("/")[1]} of ${namespace}` : [];
+  });
+}

@@ -27,7 +27,7 @@ import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../shared/access/duration.ts";
 import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
 import { announceOnInterrupt } from "../../shared/interrupt.ts";
-import { formatForecast } from "../../admin/forecast/format.ts";
+import { formatForecast, stoppedServices } from "../../admin/forecast/format.ts";
 import { runForecast } from "../../admin/forecast/run.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { confirm } from "../options/confirm.ts";
@@ -51,7 +51,7 @@ export function drainCommands(): Command[] {
     cordonCommand("cordon").description("mark nodes as unschedulable"),
     cordonCommand("uncordon").description("mark nodes as schedulable"),
     withDrainOptions(new Command("drain"))
-      .description("show where the pods of nodes will go, then cordon the nodes, move volumes and evict the pods")
+      .description("show where the pods of nodes will go, then cordon the nodes, hand over and evict the pods")
       .addOption(dryRunOption())
       .option("--timeout <duration>", "maximum time to wait; 0 means no limit", (text) =>
         /^0s?$/.test(text) ? Infinity : parseDuration(text),
@@ -155,7 +155,7 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
   const context = { client, now: Date.now, sleep, deadline, report: (event: DrainEvent) => print(describe(event)) };
   for (const node of nodes) {
     try {
-      if (!isDryRun && !options.podSelector) await moveVolumes(context, node, forecast, options);
+      if (!isDryRun && !options.podSelector) await handOverNode(context, node, forecast, options);
       if (!isDryRun) await drainNode(context, node, options);
     } catch (cause) {
       if (!hasCode(cause, "Timeout")) throw cause;
@@ -179,16 +179,8 @@ async function simulate(client: ApiClient, nodes: string[], options: DrainFlags)
   }
 }
 
-/** Returns the workloads that lose all their ready pods, and whose new pods get no node. */
-function stoppedServices({ moves, unavailable }: Forecast): string[] {
-  return unavailable.flatMap(({ downSeconds, namespace, workload }) => {
-    const isPending = moves.some((one) => one.pending && one.namespace === namespace && one.workload === workload);
-    return downSeconds === null && isPending ? `${workload.split("/")[1]} of ${namespace}` : [];
-  });
-}
-
 /** Throws if a volume has stayed against the forecast, since the user has not agreed to stop its service. */
-async function moveVolumes(
+async function handOverNode(
   context: DrainContext,
   node: string,
   forecast: Forecast | undefined,
@@ -196,7 +188,17 @@ async function moveVolumes(
 ): Promise<void> {
   const expected = (forecast?.volumes ?? []).filter(({ from }) => from === node);
   for (const { claim, namespace } of expected) print(`moving volume ${namespace}/${claim}`);
+  const podsOfNode = async (): Promise<Pod[]> =>
+    (await podsToDrain(context.client, node, {})).pods.filter(({ metadata }) => !metadata.deletionTimestamp);
+  const before = await podsOfNode();
+  for (const pod of before.filter(isPrimary)) print(`pod ${keyOf(pod)} is the primary: a standby takes over`);
+  print(`node/${node} handing over`);
   await handOver(context, node);
+  const left = new Set((await podsOfNode()).map(({ metadata }) => metadata.uid));
+  for (const pod of before.filter(({ metadata }) => !left.has(metadata.uid))) {
+    const rest = isMember(pod) ? `; its database lacks a standby until ${node} is uncordoned` : "";
+    print(`pod/${pod.metadata.name} handed over${rest}`);
+  }
   if (expected.length === 0) return;
   const { items } = await context.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
   for (const { claim, namespace } of expected) {
@@ -238,7 +240,7 @@ function describe(event: DrainEvent): string {
   const { name } = event.pod.metadata;
   switch (event.type) {
     case "evicting":
-      return `evicting pod ${keyOf(event.pod)}${isPrimary(event.pod) ? ", the primary: a standby takes over" : ""}`;
+      return `evicting pod ${keyOf(event.pod)}`;
     case "blocked":
       return `cannot evict pod ${keyOf(event.pod)} yet, retrying: ${event.reason}`;
     case "replaced": {

@@ -210,10 +210,11 @@ function stopCommand(): Command {
 }
 
 const SHUTDOWN_HELP = `
-Run it on the node. Volumes with max_loss first move to other nodes, for at most half of the timeout.
-Then pods with a low priority are terminated first, each within its grace period, and their
-controllers replace them on other nodes. The node is NotReady and starts no pods until ./tri agent
-starts again. The systemd unit runs it before the machine is powered off.`;
+Run it on the node. It first hands over, for about half of the timeout: stateless replicas, the
+virtual IP, primaries of databases and volumes with max_loss move to other nodes. Then the remaining
+pods are terminated, those with a low priority first, each within its grace period. The node is
+NotReady and starts no pods until ./tri agent starts again. The systemd unit runs it before the
+machine is powered off.`;
 
 /** `node shutdown`: terminate the pods of this machine. */
 export function shutdownCommand(): Command {

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type ConfigMap, NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
-import { drainNode, setUnschedulable } from "@trireme/controller";
+import { drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
 import { apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
 import { type ServerAddress, hostRecordName } from "@trireme/pki";
@@ -109,6 +109,7 @@ async function drainAndRemove(access: Access, name: string, force: boolean, prog
 async function drain({ client }: Access, node: string): Promise<void> {
   const context = { client, now: Date.now, sleep, deadline: Date.now() + DRAIN_TIMEOUT_MS, report() {} };
   try {
+    await handOver(context, node);
     await drainNode(context, node, { force: true, ignoreDaemonsets: true, deleteEmptydirData: true });
   } catch (thrown) {
     if (!hasCode(thrown, "Timeout")) throw thrown;

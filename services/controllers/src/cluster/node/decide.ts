@@ -14,6 +14,7 @@ import {
   DISK_IS_LOW,
   LOST_REASONS,
   fencedPodsOf,
+  handOverOf,
   holdsVolumes,
   isNodeDead,
   isOnLostNode,
@@ -152,7 +153,7 @@ function lostCondition(pod: Pod, now: number): PodCondition {
   };
 }
 
-/** Returns the taints implied by the node's conditions and `spec.unschedulable`, or undefined if already up to date. */
+/** Returns the taints implied by the node's conditions, a cordon or a hand-over, or undefined if already up to date. */
 function desiredTaints(node: Node, ready: string | undefined, now: number): Taint[] | undefined {
   const present = node.spec?.taints ?? [];
   const key = ready === "Unknown" ? UNREACHABLE : ready === "True" ? undefined : NOT_READY;
@@ -164,7 +165,7 @@ function desiredTaints(node: Node, ready: string | undefined, now: number): Tain
     const effect = findCondition(node.status, type)?.reason === DISK_IS_LOW ? "PreferNoSchedule" : "NoSchedule";
     if (isConditionTrue(node.status, type)) desired.push({ key: taint, effect });
   }
-  if (node.spec?.unschedulable === true) desired.push({ key: UNSCHEDULABLE, effect: "NoSchedule" });
+  if (node.spec?.unschedulable === true || handOverOf(node)) desired.push({ key: UNSCHEDULABLE, effect: "NoSchedule" });
 
   const isOurs = (taint: Taint): boolean => OURS.has(taint.key);
   const isDesired = (taint: Taint): boolean =>

@@ -1,4 +1,4 @@
-import type { Node } from "@trireme/api";
+import { HAND_OVER, type Node } from "@trireme/api";
 import { AGENT_RESTARTING, FENCED_PODS, NODE_SHUT_DOWN } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FenceTimers } from "./fencing.ts";
@@ -15,10 +15,13 @@ function patience(lost: Node, prepare: (timers: FenceTimers) => void = () => {},
   return timers.msUntilAbandoned(lost, 15_000, heardAt, 100_000) / 1000;
 }
 
+const COPIED = { [HAND_OVER]: "Copied" };
+
 it.each([
   ["that has failed alone", 15, node("Unknown")],
   ["that is only not ready", Infinity, node("False")],
   ["that was shut down", 300, node("Unknown", { reason: NODE_SHUT_DOWN })],
+  ["that was shut down after its last copies", 15, node("Unknown", { reason: NODE_SHUT_DOWN, annotations: COPIED })],
   ["that is cordoned", 300, node("Unknown", { unschedulable: true })],
   ["whose agent is restarting", 300, node("Unknown", { annotations: { [AGENT_RESTARTING]: "true" } })],
   ["that fences pods", 48, node("Unknown", { annotations: { [FENCED_PODS]: "v1 45 pod" } })],

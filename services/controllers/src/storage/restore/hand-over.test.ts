@@ -24,6 +24,7 @@ function setUp(limited = ["a", "b"]) {
   const setNode = (name: string, status: string, phase?: HandOverPhase) =>
     put(NODES, {
       metadata: { name, annotations: phase ? { [HAND_OVER]: phase } : {} },
+      spec: { taints: phase ? [{ key: "node.kubernetes.io/unschedulable", effect: "NoSchedule" }] : [] },
       status: { conditions: [{ type: "Ready", status }], allocatable: { pods: "10" } },
     });
   const setVolume = (name: string, operation?: object) =>

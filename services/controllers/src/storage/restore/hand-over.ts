@@ -2,28 +2,46 @@ import {
   NODES,
   type Node,
   PERSISTENTVOLUMECLAIMS,
+  PODS,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Pod,
+  controllerOf,
   isNodeReady,
+  isPodTerminal,
+  keyOf,
 } from "@trireme/api";
-import { ProblemError, errorFrom } from "@trireme/base";
+import { ProblemError, errorFrom, ignoring } from "@trireme/base";
 import {
   type ReplaceRequest,
   activeReplacementOf,
   handOverOf,
   handOverPatch,
+  hasProtectedVolume,
   homeOf,
+  isHandingOver,
   isPinned,
+  isWaiting,
+  leavingPatch,
   maxLossOf,
   phaseRule,
   replacementOf,
   requestPatch,
+  startsFirst,
 } from "@trireme/contracts";
+import { evict, isCordonObserved } from "@trireme/controller";
 import { type RecoveryFacts, VolumePlacer, groupVolumes, isTerminating, readFacts } from "@trireme/operations";
-import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
+import {
+  BY_NODE,
+  type ControllerContext,
+  type Outcome,
+  type ReconcilerSpec,
+  siblingsOf,
+} from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { DEADLINE_MS, type PodsDecision, decidePods } from "./hand-over-pods.ts";
 
-const RECHECK_MS = 500;
+const RECHECK_MS = 250;
 /** The attempts to move a volume in one hand-over. Each may stop its pods. */
 const MAX_ROUNDS = 3;
 
@@ -33,9 +51,20 @@ interface Move {
   readonly volume: PersistentVolume;
 }
 
+/** The memory of one hand-over. A new leader starts it again. */
+interface Progress {
+  /** Monotonic. */
+  readonly startedAt: number;
+  /** The namespaces that had pods on the node. */
+  readonly namespaces: ReadonlySet<string | undefined>;
+  /** The attempts to move volumes. */
+  rounds: number;
+  /** Set once no volume can leave any more. */
+  hasMovedVolumes: boolean;
+}
+
 const isStaying = (node: Node | undefined): boolean => node !== undefined && isNodeReady(node) && !handOverOf(node);
-const isLeaving = (node: Node | undefined): boolean =>
-  node !== undefined && isNodeReady(node) && (handOverOf(node) ?? "Finished") !== "Finished";
+const isLeaving = (node: Node | undefined): boolean => node !== undefined && isNodeReady(node) && isHandingOver(node);
 
 /** Returns the volumes that leave a node. Volumes that pods mount together do so all or not at all. Pure. */
 function leavingVolumes(node: string, facts: RecoveryFacts): PersistentVolume[][] {
@@ -56,13 +85,13 @@ function isObsolete({ claim, volume }: Move, nodeOf: (name: string) => Node | un
   return !isLeaving(nodeOf(homeOf(volume))) || !isStaying(nodeOf(node));
 }
 
-/** Moves the volumes with `max_loss` off a node that is being drained or shut down. Its keys are nodes. */
+/** Moves replicas, primaries and volumes off a node that is being drained or shut down. Its keys are nodes. */
 export class HandOverController implements ReconcilerSpec {
-  readonly name = "volume-hand-over";
+  readonly name = "hand-over";
   readonly workers = 1;
   private readonly context: ControllerContext;
   /** By node. */
-  private readonly rounds = new Map<string, number>();
+  private readonly progress = new Map<string, Progress>();
 
   constructor(context: ControllerContext) {
     this.context = context;
@@ -81,11 +110,69 @@ export class HandOverController implements ReconcilerSpec {
     for (const { claim } of moves.filter((move) => isObsolete(move, (one) => caches.nodes.get("", one))))
       await this.write(claim, undefined);
     const phase = node && handOverOf(node);
-    if (phase !== "Moving") this.rounds.delete(name);
-    if (phase === "Requested") await client.resource(NODES).patch(name, handOverPatch("Moving", node));
+    if (phase !== "Moving") this.progress.delete(name);
+    // Without the taint, a replacement could be placed on the same node.
+    if (phase === "Requested" && isCordonObserved(node!))
+      await client.resource(NODES).patch(name, handOverPatch("Moving", node));
     if (phase !== "Moving") return;
-    if (isLeaving(node) && (moves.length > 0 || (await this.startRound(name)))) return { requeueAfterMs: RECHECK_MS };
+    if (isLeaving(node) && (await this.advance(node!, moves))) return { requeueAfterMs: RECHECK_MS };
     await client.resource(NODES).patch(name, handOverPatch("Finished", node));
+  }
+
+  /** Starts the steps that are due. Returns whether the hand-over continues. */
+  private async advance(node: Node, moves: readonly Move[]): Promise<boolean> {
+    const { caches, clock } = this.context;
+    const { name } = node.metadata;
+    const pods = caches.pods.byIndex(BY_NODE, name).filter((pod) => !isPodTerminal(pod));
+    const progress = this.progress.get(name) ?? {
+      startedAt: clock.monotonic(),
+      namespaces: new Set(pods.map(({ metadata }) => metadata.namespace)),
+      rounds: 0,
+      hasMovedVolumes: false,
+    };
+    this.progress.set(name, progress);
+    const elapsedMs = clock.monotonic() - progress.startedAt;
+    const step = await this.movePods(node, pods, elapsedMs);
+    if (step === "Replicas" || step === "Primaries" || moves.length > 0) return true;
+    progress.hasMovedVolumes ||= !(await this.startRound(name, progress));
+    if (!progress.hasMovedVolumes || step === "Starting") return true;
+    // The machine may run the controllers, whose election would prolong the wait of visitors.
+    const slices = [...progress.namespaces].flatMap((namespace) => caches.endpointSlices.list(namespace));
+    return elapsedMs < DEADLINE_MS.all && this.stayingNodes().length > 0 && isWaiting(slices);
+  }
+
+  private stayingNodes(): Node[] {
+    return this.context.caches.nodes.list().filter((one) => isStaying(one) && !one.spec?.unschedulable);
+  }
+
+  private async movePods(node: Node, pods: readonly Pod[], elapsedMs: number): Promise<PodsDecision["step"]> {
+    const { caches, client, clock, log } = this.context;
+    const decision = decidePods({
+      node,
+      staying: this.stayingNodes(),
+      pods,
+      siblingsOf: (pod) => siblingsOf(caches.pods, pod),
+      surgingReplicasOf(pod) {
+        const { namespace = "" } = pod.metadata;
+        const set = caches.replicaSets.get(namespace, controllerOf(pod)?.name ?? "");
+        const deployment = set && caches.deployments.get(namespace, controllerOf(set)?.name ?? "");
+        return deployment && startsFirst(deployment) ? (set.spec.replicas ?? 1) : undefined;
+      },
+      elapsedMs,
+      now: clock.now(),
+    });
+    // A tenant can make a write of its pod fail, which must not hold up the other pods.
+    const attempt = (pod: Pod, write: Promise<unknown>): Promise<unknown> =>
+      ignoring("NotFound", write).catch((err: unknown) =>
+        log.warn("failed to hand over pod", { pod: keyOf(pod), err }),
+      );
+    for (const pod of decision.mark) {
+      const { name, namespace } = pod.metadata;
+      const body = leavingPatch(pod, clock.now());
+      await attempt(pod, client.resource(PODS, namespace).patch(name, { type: "merge", body }));
+    }
+    for (const pod of decision.evict) await attempt(pod, evict(client, pod, {}));
+    return decision.step;
   }
 
   /** Returns the moves from and to a node. */
@@ -99,10 +186,9 @@ export class HandOverController implements ReconcilerSpec {
   }
 
   /** Requests the moves that are possible. Returns whether any volume may still leave. */
-  private async startRound(name: string): Promise<boolean> {
-    const { client, clock, events, log } = this.context;
-    const round = this.rounds.get(name) ?? 0;
-    if (round === MAX_ROUNDS) return false;
+  private async startRound(name: string, progress: Progress): Promise<boolean> {
+    const { caches, client, clock, events, log } = this.context;
+    if (progress.rounds === MAX_ROUNDS || !hasProtectedVolume(name, caches.volumes.list())) return false;
     const facts = await readFacts(client);
     const claimOf = ({ spec }: PersistentVolume) => facts.claims.find((one) => one.metadata.uid === spec.claimRef?.uid);
     const groups = leavingVolumes(name, facts).filter((group) => group.every(claimOf));
@@ -122,7 +208,7 @@ export class HandOverController implements ReconcilerSpec {
         events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", message);
       }
     }
-    if (placed > 0) this.rounds.set(name, round + 1);
+    if (placed > 0) progress.rounds += 1;
     return placed > 0 || idle.length < groups.length;
   }
 

@@ -9,7 +9,7 @@ import type { Departure } from "./departure.ts";
 import { shutdownStep } from "./shutdown-step.ts";
 
 const CHECK_MS = { idle: 1000, active: 500 };
-/** The part of the total grace period in which volumes may move. The rest is left to the pods. */
+/** The part of the total grace period for the hand-over. The rest is left to the pods. */
 const HAND_OVER_SHARE = 1 / 2;
 /** Status message for pods terminated by a node shutdown, the same as kubelet's. */
 const MESSAGE = "Pod was terminated in response to imminent node shutdown.";
@@ -35,7 +35,7 @@ interface Progress {
   step: "HandingOver" | "EndingPods" | "Copying" | "Done";
 }
 
-/** Before the machine powers off, hands over its volumes, and terminates its pods in priority order, lowest first. */
+/** Before the machine powers off, hands over to other nodes, and terminates its pods in priority order, lowest first. */
 export class NodeShutdown {
   private readonly options: NodeShutdownOptions;
   private progress: Progress | undefined;

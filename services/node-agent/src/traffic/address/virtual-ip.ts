@@ -9,6 +9,7 @@ import {
   type ClusterSettings,
   HOOK_FAILED,
   electsHolder,
+  handOverOf,
   isShuttingDown,
   parseMonitorMessage,
 } from "@trireme/contracts";
@@ -109,7 +110,9 @@ export class VirtualIp {
     // An agent that starts without the API has only the saved list of servers.
     const candidates = nodes.hasSynced ? candidatesOf(nodes.list(), servers()) : [...new Set([...servers(), self])];
     const own = nodes.get("", config.name);
-    const isLeaving = isRemoved() || (own !== undefined && isShuttingDown(own));
+    // After the hand-over, the node is a candidate again, so that a cluster of drained nodes keeps its address.
+    const isHandingOver = own !== undefined && handOverOf(own) === "Moving" && this.election.responding.size > 0;
+    const isLeaving = isRemoved() || isHandingOver || (own !== undefined && isShuttingDown(own));
     const phase = isLeaving ? "leaving" : isServing() ? "serving" : "starting";
     const last = this.election;
     const { responses } = this;
