@@ -80,6 +80,7 @@ export const IN_ROTATION = {
     "examples/shop",
     "failures/broken-link",
     "failures/full-store",
+    "failures/hand-over",
     "failures/images",
     "failures/silence",
     "failures/spread",

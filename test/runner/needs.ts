@@ -164,6 +164,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "rsync",
     "sqlite3",
   ],
+  "test/e2e/failures/hand-over.test.ts": [...POSTGRES, "pg_ctlcluster", "rclone", "restic", "rsync"],
   "test/e2e/failures/machine-down.test.ts": [...POSTGRES, "pg_ctlcluster", "rclone", "restic", "rsync"],
   "test/e2e/workloads/members.test.ts": [...POSTGRES, "pg_ctlcluster"],
   "test/e2e/storage/standbys.test.ts": [...POSTGRES, "pg_ctlcluster", "rclone", "restic", "rsync"],

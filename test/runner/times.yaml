@@ -64,6 +64,7 @@ test/e2e/examples/uploads.test.ts: 240
 test/e2e/failures/broken-link.test.ts: unmeasured
 test/e2e/failures/fencing.test.ts: 122
 test/e2e/failures/full-store.test.ts: unmeasured
+test/e2e/failures/hand-over.test.ts: unmeasured
 test/e2e/failures/healing.test.ts: 68
 test/e2e/failures/images.test.ts: unmeasured
 test/e2e/failures/kill-matrix.test.ts: 71

@@ -19,6 +19,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   "tri status": () => ({}),
   "tri doctor": (_, { role }) => (role === undefined ? {} : undefined),
   "tri cluster kubeconfig": (_, { renew }) => (renew === undefined ? undefined : { changesCluster: true }),
+  "tri cluster reboot": (_, { via }) => (via === undefined ? { changesCluster: true, isInteractive: true } : undefined),
   "tri local *": () => ({}),
   "tri local up": () => undefined,
   "tri local down": () => undefined,
@@ -54,7 +55,7 @@ export async function runInDocker(command: Command, args: readonly string[]): Pr
   if (isOfMachine && !isGiven("cluster")) return undefined;
   const plan = (await import("../lab/local/state.ts")).findCluster(options.cluster ?? "local");
   if (plan?.shape.driver !== "docker") return undefined;
-  const isImplicit = path === "tri status" && options.cluster === undefined;
+  const isImplicit = (path === "tri status" || path === "tri cluster reboot") && options.cluster === undefined;
   if (isImplicit && (await import("./options/target.ts")).prefersOtherContext()) return undefined;
   const needs = rule(command.args, options);
   // Without this option, doctor would check whether the container suits a server.

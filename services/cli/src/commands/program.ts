@@ -90,6 +90,7 @@ export const FAMILIES: readonly Family[] = [
     names: ["verify"],
     load: async () => [(await import("./machines/verify.ts")).verifyClusterCommand()],
   },
+  { noun: "cluster", names: ["reboot"], load: async () => [(await import("./machines/reboot.ts")).rebootCommand()] },
   { noun: "cluster", names: ["set"], load: async () => [(await import("./machines/settings.ts")).setCommand()] },
   { noun: "cluster", names: ["backup"], load: async () => [(await import("./data/backup.ts")).backupCommand()] },
   { noun: "cluster", names: ["restore"], load: async () => [(await import("./data/restore.ts")).restoreCommand()] },

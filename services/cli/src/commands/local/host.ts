@@ -11,14 +11,14 @@ import {
   cutPower,
   freezeHost,
   healHost,
+  shutDownHost,
   signalHost,
-  silence,
   skewClock,
 } from "../../lab/local/host-faults.ts";
-import { killHost, reportStores, startHost } from "../../lab/local/hosts.ts";
+import { reportStores, startHost } from "../../lab/local/hosts.ts";
 import { readCluster } from "../../lab/local/state.ts";
 import { rejectOldCluster } from "../../shared/host/old-cluster.ts";
-import { SHUTDOWN_SECONDS, shutDownPods } from "../../shared/host/shutdown.ts";
+import { SHUTDOWN_SECONDS } from "../../shared/host/shutdown.ts";
 import { type ClusterOption, collect, withCluster } from "../options/cluster-option.ts";
 
 interface Options extends ClusterOption {
@@ -37,13 +37,9 @@ interface Verb {
 const VERBS: Readonly<Record<string, Verb>> = {
   kill: { help: "cut the power of a host, until `tri local start`", done: "is killed", act: cutPower },
   shutdown: {
-    help: "terminate the pods of a host in order and power it off, until `tri local start`",
+    help: "let a host hand over and terminate its pods, and power it off, until `tri local start`",
     done: "is off",
-    act: async (plan, host) => {
-      await shutDownPods(host, SHUTDOWN_SECONDS);
-      await killHost(host);
-      await silence(plan, host);
-    },
+    act: (plan, host) => shutDownHost(plan, host, SHUTDOWN_SECONDS),
   },
   start: { help: "start a killed host again", done: "is starting", act: startHost },
   freeze: { help: "stop all processes and containers of a host (SIGSTOP)", done: "is frozen", act: freezeHost },

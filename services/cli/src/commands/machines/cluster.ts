@@ -182,7 +182,10 @@ function targetsOf(servers: readonly string[], { node = [], ...options }: Option
 }
 
 /** Runs `work` and prints its result. */
-async function inSession({ kubeconfig }: Options, work: (session: Session) => Promise<string>): Promise<void> {
+export async function inSession(
+  { kubeconfig }: { readonly kubeconfig?: string | undefined },
+  work: (session: Session) => Promise<string>,
+): Promise<void> {
   const progress = createProgress();
   const files = kubeconfig === undefined ? kubeconfigFiles((path) => !path.startsWith(`${STATE_ROOT}/`)) : [kubeconfig];
   const result = await withSsh(progress, (connect) => work({ connect, progress, kubeconfigFiles: files }));

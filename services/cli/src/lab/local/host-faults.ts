@@ -6,6 +6,7 @@ import { signalGroup, signalProcess, stopProcesses } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { cliError } from "../../shared/errors/problem.ts";
 import { findPrograms } from "../../shared/host/programs.ts";
+import { shutDownPods } from "../../shared/host/shutdown.ts";
 import { runScript } from "../../shared/shell.ts";
 import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
 import { signalByPidFiles } from "./drivers/loopback.ts";
@@ -44,6 +45,13 @@ export async function healHost(plan: ClusterPlan, host: HostPlan): Promise<void>
   await runScript(linkScript(plan, host, "up"));
 }
 
+/** Switches a host off in order. `seconds` is the time for its hand-over and its pods. */
+export async function shutDownHost(plan: ClusterPlan, host: HostPlan, seconds: number): Promise<void> {
+  await shutDownPods(host, seconds);
+  await killHost(host);
+  await silence(plan, host);
+}
+
 /** Switches a host off at one instant. Its peers receive no reset, and its own disk loses what was not synced. */
 export async function cutPower(plan: ClusterPlan, host: HostPlan): Promise<void> {
   signalHost(host, "SIGSTOP");
@@ -53,7 +61,7 @@ export async function cutPower(plan: ClusterPlan, host: HostPlan): Promise<void>
 }
 
 /** Sets the link of a host down until its next start. */
-export async function silence(plan: ClusterPlan, host: HostPlan): Promise<void> {
+async function silence(plan: ClusterPlan, host: HostPlan): Promise<void> {
   if (hasLink(plan, host)) await runScript(linkScript(plan, host, "down"));
 }
 
