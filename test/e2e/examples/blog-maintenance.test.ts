@@ -56,3 +56,8 @@ it.each(["server1", "server2", "server3"])("a drain of %s", TIMEOUT, (node) => {
   const drain = () => tri(`node drain ${node}`).finally(() => tri(`node uncordon ${node}`));
   return expectUnnoticed(`drain of ${node}`, drain, MAX_ENDED_TRANSACTIONS);
 });
+
+it("a reboot of all machines", TIMEOUT, () =>
+  // Each reboot can be a switchover.
+  expectUnnoticed("reboot", () => tri("cluster reboot"), 3 * MAX_ENDED_TRANSACTIONS),
+);

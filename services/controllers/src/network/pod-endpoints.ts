@@ -123,8 +123,6 @@ function servesByLock({ lockOf, nodeOf }: EndpointSources, pod: Pod): boolean | 
   // A primary refuses connections from its stop signal on, and releases its lock only afterwards.
   if (isEndedByNode(pod)) return false;
   if (!isPrimary(pod)) return undefined;
-  // It refuses connections from the start of its shutdown, and releases the lock only at the end.
-  if (isEndedByNode(pod)) return false;
   const node = nodeOf(pod.spec.nodeName ?? "");
   const isAlive = !isLost(node) || Number(lock.metadata.resourceVersion) > Number(node!.metadata.resourceVersion);
   return isAlive && holderOf(lock) === pod.metadata.name;
