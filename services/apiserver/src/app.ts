@@ -91,6 +91,7 @@ import { TokenKeyRotator } from "./trust/token-keys/key-rotator.ts";
 import { tokenKeyPeers, tokenKeyRoutes } from "./trust/token-keys/token-key-handler.ts";
 import type { ClusterStatusParts } from "./web/cluster-status.ts";
 import { type WebInterface, createWebInterface } from "./web/web-interface.ts";
+import { type Task, startable } from "./task.ts";
 
 /** Delay between failing `/readyz` and closing connections. The balancer checks every 250 ms. */
 const DRAIN_NOTICE_MS = 600;
@@ -180,11 +181,6 @@ interface Context {
   readonly registry: MetricsRegistry;
   readonly aggregated: AggregatedApis;
   readonly availability: Availability;
-}
-
-interface Task {
-  start(): Promise<void> | void;
-  stop(): Promise<void> | void;
 }
 
 /** Creates an apiserver. Nothing runs before `start`. */
@@ -440,15 +436,4 @@ function createTasks(
     ...(deps.hasMonitors ? [new DeadMachines({ pipeline, cache, address: config.address, clock, log })] : []),
     new ServerList({ pipeline, cache, reads, clock, log, name, restPort, onRemoved }),
   ];
-}
-
-/** Creates a Task from a start function that returns its stop function. */
-function startable(start: () => () => void): Task {
-  let stop: (() => void) | undefined;
-  return {
-    start: () => {
-      stop = start();
-    },
-    stop: () => stop?.(),
-  };
 }

@@ -51,7 +51,6 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
     "}",
   ];
   const fromPod = `iifname "${POD_BRIDGE}"`;
-  const toPod = `oifname "${POD_BRIDGE}"`;
   const [toOpenPort, fromOpenPort] = ["dport", "sport"].map((field) => `meta l4proto . th ${field} @ports`);
   // Cluster IPs are not published, although a neighbour can route packets for them to this machine.
   const translated = `ct status dnat ct original ip daddr != ${serviceCidr}`;

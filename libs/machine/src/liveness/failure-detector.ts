@@ -78,7 +78,7 @@ export class FailureDetector {
       datagrams.push({ to: address, message: { type: "ping", id: this.register({ peer, round }) } });
       const suspectedFor = this.missedBy(peer) - ROUNDS.suspect;
       if (suspectedFor < 0 || suspectedFor % ROUNDS.probe !== 0) continue;
-      for (const witness of new Set([this.self, ...witnesses]).difference(new Set([address]))) {
+      for (const witness of new Set([this.self, ...witnesses].filter((one) => one !== address))) {
         const id = this.register({ peer, round, witness });
         datagrams.push({ to: witness, message: { type: "probe", id, address } });
       }
