@@ -119,7 +119,7 @@ it.concurrent("keeps no content of a folder that had another's name during the f
   await finish();
 });
 
-it.concurrent("notices a write to a page that a mapping had changed before", async () => {
+it("notices a write to a page that a mapping had changed before", async () => {
   const { finish, first, folder, send } = prepare("echo 0 >rows");
   const script = `import mmap, sys
 file = open("rows", "r+b"); page = mmap.mmap(file.fileno(), 0)
@@ -128,9 +128,13 @@ for line in sys.stdin: page[0] = ord(line[0]); print(flush=True)`;
   writer.stdin.write("1\n");
   await once(writer.stdout, "data");
   await settle();
-  expect(await send(first)).toBe(2);
-  writer.stdin.end("2\n");
-  await once(writer, "exit");
+  // The receiver shares the file system, so the write must precede its sync.
+  async function* read(): Entries {
+    yield* first.read(() => {});
+    writer.stdin.end("2\n");
+    await once(writer, "exit");
+  }
+  expect(await send({ ...first, read })).toBe(2);
   await finish();
 });
 

@@ -54,7 +54,7 @@ interface Inspected {
 }
 
 /** Marks a container in which `tri` only reads data. It may outlast its command. */
-export const READER_LABEL = "trireme.dev/reader";
+export const READER_LABEL = "dev.trireme.reader";
 
 const FOLDER = "volume";
 const EMPTY_ARCHIVE = "\0".repeat(1024);
