@@ -103,6 +103,14 @@ describe("WireGuard", () => {
     expect(allowed([peer(0), peer(1)], after)).toEqual(["10.244.0.0/24", "10.244.1.0/24"]);
   });
 
+  it("gives no other range to a peer that reports the address of another", () => {
+    const thief = { ...peer(2), address: peer(0).address };
+    const wanted = [peer(0), { ...peer(1), via: peer(0).address }, thief];
+    const args = wireguardArguments(wanted, { port: 51871, peers: [] }, "/key");
+    const allowed = args.filter((_, i) => args[i - 1] === "allowed-ips");
+    expect(allowed).toEqual(["10.244.0.0/24", "10.244.1.0/24", "10.244.2.0/24"]);
+  });
+
   it("gets its port and key first", () => {
     const fresh = parsePeers("(none)\t(none)\t0\toff\n");
     const device = ["set", "trireme-wg", "listen-port", "51871", "private-key", "/key"];

@@ -55,14 +55,19 @@ export function wireguardArguments(
   const keys = new Set<string>(wanted.flatMap(({ key }) => key ?? []));
   const known = new Map(present.peers.map((peer) => [peer.key, peer]));
   const endpointOf = (address: Ipv4): string => `${address}:${WIREGUARD_PORT}`;
+  const byAddress = Map.groupBy(wanted, ({ address }) => address);
   // The device chooses a peer by these ranges, and ignores the gateway of a route.
-  const behind = Map.groupBy(wanted, ({ address, via = address }) => via);
+  const behind = Map.groupBy(wanted, (peer) => {
+    // A node can report the address of another, and must not get ranges by that.
+    const third = (peer.via && byAddress.get(peer.via)) ?? [];
+    return (third.length === 1 ? third[0]! : peer).key;
+  });
   const changes = [
     ...present.peers.filter(({ key }) => !keys.has(key)).flatMap(({ key }) => ["peer", key, "remove"]),
     ...wanted.flatMap(({ address, key }) => {
       if (key === undefined) return [];
       const old = known.get(key);
-      const cidrs = (behind.get(address) ?? []).map(({ cidr }) => cidr).toSorted();
+      const cidrs = (behind.get(key) ?? []).map(({ cidr }) => cidr).toSorted();
       const allowed = old?.allowedIps === NO_RANGES ? [] : old?.allowedIps.split(",").toSorted();
       if (allowed?.join() === cidrs.join() && old?.endpoint === endpointOf(address)) return [];
       return ["peer", key, "endpoint", endpointOf(address), "allowed-ips", cidrs.join()];
