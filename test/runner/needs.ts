@@ -81,6 +81,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/telemetry/src/profiling.component.test.ts": ["root"],
   "services/supervisor/src/view.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/traffic/packet-filter.component.test.ts": ["containers", "ip", "iptables", "nft"],
+  "services/node-agent/src/traffic/proxy/detour.component.test.ts": ["containers", "ip", "nft"],
   "services/node-agent/src/traffic/proxy/waiting.component.test.ts": ["containers", "ip", "nft"],
   "services/node-agent/src/traffic/pull-filter.component.test.ts": ["containers", "ip", "mount", "nft"],
   "services/node-agent/src/traffic/relay/port-relay.component.test.ts": ["haproxy", "ip", "root"],

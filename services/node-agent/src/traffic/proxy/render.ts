@@ -336,6 +336,8 @@ function sourceChains(podCidr: Ipv4Cidr): [string, NftChain][] {
       `${fromIpv6} ${asForwarded}`,
       `${fromRelay} snat to ${relaySource(podCidr)}`,
       `ip saddr ${podCidr} accept`,
+      // On a detour, the replies pass this node too. NetworkPolicies must not take the client for an outsider.
+      "ip saddr @pod-cidrs ct status & dnat == 0 accept",
       "fib saddr type local masquerade fully-random",
       asForwarded,
     ),
