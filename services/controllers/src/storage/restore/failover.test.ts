@@ -79,6 +79,22 @@ it("continues the other volumes of a node if a claim is gone or rejects the requ
   expect(JSON.stringify(cluster.list("persistentvolumeclaims")[1])).toContain("isFailover");
 });
 
+it("continues the other volumes of a node if a prepared request cannot be changed", async () => {
+  const cluster = new FakeCluster();
+  for (const one of [node("n1", "Unknown"), node("n2", "True")]) cluster.put(NODES as Resource, one);
+  const prepared = { id: "x", source: "snapshot", isFailover: true, upTo: "Preparing" };
+  for (const [name, replace] of Object.entries({ a: prepared, b: prepared, c: undefined })) {
+    cluster.put(PERSISTENTVOLUMES as Resource, volume(name, fresh()));
+    const claim = { metadata: { name, namespace: "shop", uid: name }, spec: { replace } };
+    cluster.put(PERSISTENTVOLUMECLAIMS as Resource, claim as KubeObject);
+  }
+  cluster.deliver();
+  cluster.resultOf = () => (cluster.requests.length === 1 ? new TriremeError("Conflict", "modified") : "ok");
+  expect(await new FailoverController(cluster.context, () => 0).reconcile("n1")).toEqual({ requeueAfterMs: 1000 });
+  const requests = (cluster.list("persistentvolumeclaims") as PersistentVolumeClaim[]).map(replaceRequestOf);
+  expect(requests.map((one) => one?.isFailover && (one.upTo ?? "Done"))).toEqual(["Preparing", "Done", "Done"]);
+});
+
 describe("after the loss of n1 with one volume", () => {
   function setUp(msUntilAbandoned = 0) {
     const cluster = new FakeCluster();

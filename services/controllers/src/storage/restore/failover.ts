@@ -91,7 +91,7 @@ export class FailoverController implements ReconcilerSpec {
 
   /** Lets the prepared restores of these volumes switch, or withdraws them if the wait has become longer. */
   private async settle(volumes: readonly PersistentVolume[], step: FailoverStep): Promise<void> {
-    const { caches, client } = this.context;
+    const { caches, client, log } = this.context;
     for (const { name = "", namespace = "" } of step === "Prepare"
       ? []
       : volumes.map(({ spec }) => spec.claimRef ?? {})) {
@@ -99,7 +99,13 @@ export class FailoverController implements ReconcilerSpec {
       const request = claim && replaceRequestOf(claim);
       if (!request?.isFailover || request.upTo === undefined) continue;
       const next = step === "Switch" ? { ...request, upTo: undefined } : undefined;
-      await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(name, requestPatch(claim!, next));
+      // A tenant can make this write fail, which must not hold up other claims. The next check repeats it.
+      await client
+        .resource(PERSISTENTVOLUMECLAIMS, namespace)
+        .patch(name, requestPatch(claim!, next))
+        .catch((err: unknown) =>
+          log.warn("failed to update prepared failover", { claim: `${namespace}/${name}`, err }),
+        );
     }
   }
 
