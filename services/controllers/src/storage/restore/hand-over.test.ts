@@ -10,10 +10,12 @@ import {
   type PersistentVolumeClaim,
   type Resource,
 } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, handOverOf } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
+import { DEADLINE_MS } from "./hand-over-pods.ts";
 import { HandOverController } from "./hand-over.ts";
 
 /** Returns a cluster in which n1 is leaving, and has a pod with the volumes `a` and `b`. */
@@ -40,10 +42,10 @@ function setUp(limited = ["a", "b"]) {
       spec: { claimRef: { namespace: "shop", name, uid: name }, local: {}, nodeAffinity: {} },
       status: { phase: "Bound", data: { operation } },
     });
-  const resetClaim = (name: string) =>
+  const resetClaim = (name: string, replace?: object) =>
     put(PERSISTENTVOLUMECLAIMS, {
       metadata: { name, namespace: "shop", uid: name, annotations: { [BIND_COMPLETED]: "yes" } },
-      spec: { volumeName: name },
+      spec: { volumeName: name, replace },
       status: { phase: "Bound" },
     });
   setNode("n1", "True", "Requested");
@@ -106,4 +108,30 @@ it.each([
     setNode(name, status, own);
     expect((await run()).request).toEqual(phase === "Stopping" ? request : undefined);
   }
+});
+
+/** Adds the volume `c`, whose claim has a request that a tenant has written. */
+function withForgedRequest(request: object, limited = ["a", "b", "c"]) {
+  const world = setUp(limited);
+  world.setVolume("c");
+  world.resetClaim("c", { id: "forged", source: "move", isHandOver: true, node: "n2", ...request });
+  return world;
+}
+
+it("moves the other volumes beside a move that it has not requested", async () => {
+  expect((await withForgedRequest({}).run()).request).toMatchObject({ others: ["b"] });
+});
+
+it("moves the other volumes if an obsolete move cannot be withdrawn", async () => {
+  const { cluster, run } = withForgedRequest({ node: "gone" });
+  // Each reconciliation begins with the withdrawal, and has one further write.
+  cluster.resultOf = () => (cluster.requests.length % 2 === 1 ? new TriremeError("Conflict", "modified") : "ok");
+  expect((await run()).request).toMatchObject({ others: ["b"] });
+});
+
+it.each([{ upTo: "Preparing" }, { source: "upload" }])("stops waiting for a request with %j", async (request) => {
+  const { cluster, run } = withForgedRequest(request, ["c"]);
+  expect((await run()).phase).toBe("Moving");
+  cluster.clock.advance(DEADLINE_MS.all);
+  expect((await run()).phase).toBe("Finished");
 });

@@ -42,6 +42,7 @@ import { withKind } from "../../shared/ownership.ts";
 import { DEADLINE_MS, type PodsDecision, decidePods } from "./hand-over-pods.ts";
 
 const RECHECK_MS = 250;
+const RETRY_MS = 1000;
 /** The attempts to move a volume in one hand-over. Each may stop its pods. */
 const MAX_ROUNDS = 3;
 
@@ -59,12 +60,18 @@ interface Progress {
   readonly namespaces: ReadonlySet<string | undefined>;
   /** The attempts to move volumes. */
   rounds: number;
+  /** Set once the first round has run. */
+  hasStartedRound: boolean;
   /** Set once no volume can leave any more. */
   hasMovedVolumes: boolean;
 }
 
 const isStaying = (node: Node | undefined): boolean => node !== undefined && isNodeReady(node) && !handOverOf(node);
 const isLeaving = (node: Node | undefined): boolean => node !== undefined && isNodeReady(node) && isHandingOver(node);
+
+/** Whether a claim requests a move that ends by itself. A tenant can set `isHandOver` in any request. */
+const isMoving = ({ spec: { replace } }: PersistentVolumeClaim): boolean =>
+  replace?.isHandOver === true && replace.source === "move" && !replace.upTo;
 
 /** Returns the volumes that leave a node. Volumes that pods mount together do so all or not at all. Pure. */
 function leavingVolumes(node: string, facts: RecoveryFacts): PersistentVolume[][] {
@@ -107,16 +114,29 @@ export class HandOverController implements ReconcilerSpec {
     const { caches, client } = this.context;
     const node = caches.nodes.get("", name);
     const moves = this.movesOf(name);
-    for (const { claim } of moves.filter((move) => isObsolete(move, (one) => caches.nodes.get("", one))))
-      await this.write(claim, undefined);
+    const retry = (await this.withdrawObsolete(moves)) ? undefined : { requeueAfterMs: RETRY_MS };
     const phase = node && handOverOf(node);
     if (phase !== "Moving") this.progress.delete(name);
     // Without the taint, a replacement could be placed on the same node.
     if (phase === "Requested" && isCordonObserved(node!))
       await client.resource(NODES).patch(name, handOverPatch("Moving", node));
-    if (phase !== "Moving") return;
+    if (phase !== "Moving") return retry;
     if (isLeaving(node) && (await this.advance(node!, moves))) return { requeueAfterMs: RECHECK_MS };
     await client.resource(NODES).patch(name, handOverPatch("Finished", node));
+    return retry;
+  }
+
+  /** Returns whether all writes have succeeded. A tenant can make one fail, which must not hold up the hand-over. */
+  private async withdrawObsolete(moves: readonly Move[]): Promise<boolean> {
+    const { caches, log } = this.context;
+    let isComplete = true;
+    for (const { claim } of moves.filter((move) => isObsolete(move, (one) => caches.nodes.get("", one)))) {
+      await this.write(claim, undefined).catch((err: unknown) => {
+        log.warn("failed to withdraw move", { claim: keyOf(claim), err });
+        isComplete = false;
+      });
+    }
+    return isComplete;
   }
 
   /** Starts the steps that are due. Returns whether the hand-over continues. */
@@ -128,14 +148,17 @@ export class HandOverController implements ReconcilerSpec {
       startedAt: clock.monotonic(),
       namespaces: new Set(pods.map(({ metadata }) => metadata.namespace)),
       rounds: 0,
+      hasStartedRound: false,
       hasMovedVolumes: false,
     };
     this.progress.set(name, progress);
     const elapsedMs = clock.monotonic() - progress.startedAt;
     const step = await this.movePods(node, pods, elapsedMs);
-    if (step === "Replicas" || step === "Primaries" || moves.length > 0) return true;
-    progress.hasMovedVolumes ||= !(await this.startRound(name, progress));
-    if (!progress.hasMovedVolumes || step === "Starting") return true;
+    // A move that a tenant has requested must not hold up the first round.
+    if (step === "Replicas" || step === "Primaries" || (moves.length > 0 && progress.hasStartedRound)) return true;
+    progress.hasMovedVolumes ||= !(await this.startRound(name, progress, elapsedMs));
+    progress.hasStartedRound = true;
+    if (!progress.hasMovedVolumes || step === "Starting" || moves.length > 0) return true;
     // The machine may run the controllers, whose election would prolong the wait of visitors.
     const slices = [...progress.namespaces].flatMap((namespace) => caches.endpointSlices.list(namespace));
     return elapsedMs < DEADLINE_MS.all && this.stayingNodes().length > 0 && isWaiting(slices);
@@ -180,13 +203,13 @@ export class HandOverController implements ReconcilerSpec {
     const { claims, volumes } = this.context.caches;
     return claims.list().flatMap((claim) => {
       const { replace, volumeName = "" } = claim.spec;
-      const volume = replace?.isHandOver ? volumes.get("", volumeName) : undefined;
+      const volume = isMoving(claim) ? volumes.get("", volumeName) : undefined;
       return volume && [homeOf(volume), replace?.node].includes(name) ? { claim, volume } : [];
     });
   }
 
   /** Requests the moves that are possible. Returns whether any volume may still leave. */
-  private async startRound(name: string, progress: Progress): Promise<boolean> {
+  private async startRound(name: string, progress: Progress, elapsedMs: number): Promise<boolean> {
     const { caches, client, clock, events, log } = this.context;
     if (progress.rounds === MAX_ROUNDS || !hasProtectedVolume(name, caches.volumes.list())) return false;
     const facts = await readFacts(client);
@@ -209,7 +232,9 @@ export class HandOverController implements ReconcilerSpec {
       }
     }
     if (placed > 0) progress.rounds += 1;
-    return placed > 0 || idle.length < groups.length;
+    // Any other request may last for hours. The cache may still lack the moves of the last round.
+    const awaitsRequest = elapsedMs < DEADLINE_MS.all && idle.length < groups.length;
+    return placed > 0 || awaitsRequest || groups.flat().some((one) => isMoving(claimOf(one)!));
   }
 
   private async write(claim: PersistentVolumeClaim, request: ReplaceRequest | undefined): Promise<void> {
