@@ -3,6 +3,7 @@
  * after the stop and alone determines the result: it sends every entry, and a file whose stamp is still the same as a
  * hard link to its earlier content. DESIGN.md explains why an equal stamp proves equal content.
  */
+import { isUtf8 } from "node:buffer";
 import { randomUUID } from "node:crypto";
 import { constants } from "node:fs";
 import { buffer } from "node:stream/consumers";
@@ -54,7 +55,7 @@ const TYPES = new Map<number, Entry["type"]>([
 ]);
 
 interface Listed {
-  /** The bytes of the path in Latin-1, since they need not be UTF-8. */
+  /** The bytes of the path in Latin-1, as the scripts receive them. */
   readonly name: string;
   readonly stamp: string;
   readonly device: string;
@@ -147,7 +148,8 @@ function parse(line: string, warn: Warn): Listed[] {
   const [device = "", , hexMode = "", ...numbers] = fields;
   const [uid = 0, gid = 0, size = 0, mtime = 0, ctime = 0] = numbers.map(Number);
   const mode = Number.parseInt(hexMode, 16);
-  const path = Buffer.from(name.slice("./".length), "latin1").toString();
+  const bytes = Buffer.from(name.slice("./".length), "latin1");
+  const path = bytes.toString();
   if (!/^\.(?:\/(?!\.\.?(?:\/|$))[^/]+)*$/.test(name))
     throw cliError("copy-failed", printable(`Docker has listed a malformed entry: ${line}`));
   const type = TYPES.get(mode & constants.S_IFMT);
@@ -155,6 +157,9 @@ function parse(line: string, warn: Warn): Listed[] {
     if ((mode & constants.S_IFMT) !== constants.S_IFSOCK) warn(`skipped device ${path}`);
     return [];
   }
+  // The file would get another name, which may also be that of a second file.
+  if (!isUtf8(bytes))
+    throw cliError("copy-failed", printable(`the name of ${path} is not valid UTF-8`), { fix: "rename the file" });
   const entry = { path, type, mode: mode & 0o7777, uid, gid, mtime: new Date(mtime * 1000) };
   return [{ name, stamp, device, size, ctime, entry }];
 }
