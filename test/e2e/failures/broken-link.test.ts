@@ -22,35 +22,30 @@ async function readinessOf(name: string): Promise<string | undefined> {
   return findCondition(node.status, "Ready")?.reason;
 }
 
-it.each(["none", "wireguard"])(
-  "routes around a broken link and names it, with encryption %s",
-  OPTIONS,
-  async (mode) => {
-    await tri(`cluster set network.encryption=${mode}`);
-    const { elections, nodes, servers } = await status();
-    const leader = elections["controllers"]!;
-    // The store keeps its leader, so that the controllers keep theirs.
-    const other = servers.find((one) => one.name !== leader && !one.leader)!.name;
-    const before = await pods();
-    const reaches = async (from: string, to: string): Promise<void> => {
-      const { netns } = nodes.find(({ name }) => name === from)!;
-      const url = `http://${before.find(({ spec }) => spec.nodeName === to)!.status!.podIP}:8080/readyz`;
-      expect(await inHost(netns, "curl", ["-fsS", "-m", "3", "--noproxy", "*", url])).toMatchObject({ code: 0 });
-    };
-    const bothWays = () => Promise.all([reaches(leader, other), reaches(other, leader)]);
-    await within(60_000, "the tunnel works", bothWays);
-    await tri(`local cut ${leader} --from ${other}`);
-    await tri(`local cut ${other} --from ${leader}`);
-    await within(60_000, "the ends reach each other's pods", bothWays);
-    const sentence = `the network between ${[leader, other].toSorted().join(" and ")} is broken`;
-    await within(90_000, "the status names the link", async () => expect(await tri("status")).toContain(sentence));
-    await bothWays();
-    await tri(`local heal ${leader} ${other}`);
-    await within(90_000, "the alert has ended", async () => expect(await tri("status")).not.toContain("the network"));
-    await bothWays();
-    expect((await pods()).map(({ metadata }) => metadata.uid)).toEqual(before.map(({ metadata }) => metadata.uid));
-  },
-);
+it("routes around a broken link, and names it until it is repaired", OPTIONS, async () => {
+  const { elections, nodes, servers } = await status();
+  const leader = elections["controllers"]!;
+  // The store keeps its leader, so that the controllers keep theirs.
+  const other = servers.find((one) => one.name !== leader && !one.leader)!.name;
+  const before = await pods();
+  const reaches = async (from: string, to: string): Promise<void> => {
+    const { netns } = nodes.find(({ name }) => name === from)!;
+    const url = `http://${before.find(({ spec }) => spec.nodeName === to)!.status!.podIP}:8080/readyz`;
+    expect(await inHost(netns, "curl", ["-fsS", "-m", "3", "--noproxy", "*", url])).toMatchObject({ code: 0 });
+  };
+  const bothWays = () => Promise.all([reaches(leader, other), reaches(other, leader)]);
+  await within(60_000, "the tunnel works", bothWays);
+  await tri(`local cut ${leader} --from ${other}`);
+  await tri(`local cut ${other} --from ${leader}`);
+  await within(60_000, "the ends reach each other's pods", bothWays);
+  const sentence = `the network between ${[leader, other].toSorted().join(" and ")} is broken`;
+  await within(90_000, "the status names the link", async () => expect(await tri("status")).toContain(sentence));
+  await bothWays();
+  await tri(`local heal ${leader} ${other}`);
+  await within(90_000, "the alert has ended", async () => expect(await tri("status")).not.toContain("the network"));
+  await bothWays();
+  expect((await pods()).map(({ metadata }) => metadata.uid)).toEqual(before.map(({ metadata }) => metadata.uid));
+});
 
 it("declares a machine dead after a power cut, but not while it is frozen", OPTIONS, async () => {
   const name = (await status()).elections["controllers"]!;

@@ -3,7 +3,7 @@
  * firewalls get two constant rules that accept the marks. Pure.
  */
 import { CLUSTER_PORTS, type Ipv4, type Ipv4Cidr, MONITOR_PORT, type ProtocolPort } from "@trireme/api";
-import { POD_BRIDGE } from "../machine.ts";
+import { POD_BRIDGE, POD_INTERFACES } from "../machine.ts";
 import { portSet, renderSet, renderTable } from "./nft.ts";
 
 export const MARK_TABLE = "inet trireme-firewall";
@@ -76,8 +76,8 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
       "forward",
       `${fromPod} ip daddr ${podCidr} ${internal}`,
       `${fromPod} ip daddr @machines ${internal}`,
-      // This includes the packets that take a detour around a broken link.
-      `ip saddr ${podCidr} ip daddr ${podCidr} ${internal}`,
+      // A packet that takes a detour around a broken link leaves through a tunnel.
+      `oifname { ${POD_INTERFACES.map((name) => `"${name}"`).join(", ")} } ip saddr ${podCidr} ${internal}`,
       `ct direction reply ip saddr ${podCidr} ${internal}`,
       `ct direction reply ip daddr ${podCidr} ${internal}`,
       `${fromPod} ${external}`,

@@ -56,7 +56,7 @@ export interface NetworkOptions {
     readonly ingressClasses: Informer<IngressClass>;
   };
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
-  readonly servers: { readonly servers: readonly { readonly address: string }[] };
+  readonly servers: { readonly servers: readonly { readonly name: string; readonly address: string }[] };
   readonly drainer: Pick<Drainer, "applied">;
   readonly lostNodes: Pick<LostNodes, "dead" | "onChange" | "resetFormerPrimaries">;
   /** Watches Ingress TLS Secrets. */
@@ -96,17 +96,26 @@ export class Network {
     const { clock, config, drainer, events, informers, log, metrics, settings, watcher } = options;
     const keyFile = join(config.dir, "wireguard.key");
     const ranges = readHostFile(config.dir) ?? DEFAULT_RANGES;
+    const isEncrypted = (): boolean => settings.current["network.encryption"] === "wireguard";
     this.options = options;
     this.publicKey = wireguardKey(keyFile);
     this.tunnels = new Tunnels(config.address, ranges, keyFile, clock);
-    this.detours = new Detours(config.address, informers.nodes, () => this.routes.requestUpdate(), clock, log);
+    this.detours = new Detours({
+      address: config.address,
+      nodes: informers.nodes,
+      servers: () => options.servers.servers,
+      isEncrypted,
+      onChange: () => this.routes.requestUpdate(),
+      clock,
+      log,
+    });
     this.routes = new Routes({
       self: config.name,
       address: config.address,
       ranges,
       nodes: informers.nodes,
       tunnels: this.tunnels,
-      isEncrypted: () => settings.current["network.encryption"] === "wireguard",
+      isEncrypted,
       detours: () => this.detours.current,
       onPaths: ({ podMtu }) => this.setMtu(podMtu),
       clock,
@@ -223,6 +232,7 @@ export class Network {
     this.options.lostNodes.onChange(() => this.proxy.requestUpdate());
     settings.onChange(() => {
       this.routes.requestUpdate();
+      this.detours.update();
       this.proxy.requestUpdate();
     });
     this.routes.start();

@@ -79,3 +79,11 @@ it("probes a machine only for another machine, and reports no probe that has fai
     { type: "probed", id: "alive", isSilent: false },
   ]);
 });
+
+it("bounds the probes of each machine by itself", async () => {
+  const { one, sent } = responder();
+  for (let i = 0; i < 1000; i++) one.receive({ type: "probe", id: "flood", address: "192.0.2.1" }, "192.0.2.9", 1);
+  one.receive({ type: "probe", id: "last", address: "192.0.2.1" }, "server", 1);
+  await new Promise((resolve) => setImmediate(resolve));
+  expect([sent.length, sent.at(-1)?.id]).toEqual([129, "last"]);
+});

@@ -19,15 +19,16 @@ export interface ResponderOptions {
 
 /** The current and the previous query, of two leaders. */
 const MAX_ROUNDS = 4;
-/** Requests for probes that wait for their results. Each watching process sends one every two seconds for a machine. */
-const MAX_WAITING = 2048;
+/** The requests of one machine that wait for probes. Its two watching processes each suspect at most 31 others. */
+const MAX_WAITING = 128;
 
 /** Responds to the datagrams of servers and other monitors. */
 export class Responder {
   private readonly options: ResponderOptions;
   /** The pongs for recent queries, by the ids of their pings. The id of a query stays secret from peers. */
   private rounds: { readonly query: string; readonly pongs: Map<string, number> }[] = [];
-  private waiting = 0;
+  /** By the address of the sender. */
+  private readonly waiting = new Map<string, number>();
 
   constructor(options: ResponderOptions) {
     this.options = options;
@@ -52,10 +53,11 @@ export class Responder {
 
   private async probe(id: string, suspect: string, sender: string, port: number): Promise<void> {
     const { isMachine, probe, send } = this.options;
-    if (!isMachine(sender) || !isMachine(suspect) || this.waiting >= MAX_WAITING) return;
-    this.waiting += 1;
+    const waiting = this.waiting.get(sender) ?? 0;
+    if (!isMachine(sender) || !isMachine(suspect) || waiting >= MAX_WAITING) return;
+    this.waiting.set(sender, waiting + 1);
     const isSilent = await probe(suspect);
-    this.waiting -= 1;
+    this.waiting.set(sender, this.waiting.get(sender)! - 1);
     if (isSilent !== undefined) send({ type: "probed", id, isSilent }, sender, port);
   }
 

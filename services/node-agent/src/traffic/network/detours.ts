@@ -9,37 +9,51 @@ const WITNESSES = 5;
 /** A detour needs a third node. */
 const MIN_NODES = 3;
 
-/** Returns the nodes in an order that all of them share, so that both ends of a link choose the same detour. Pure. */
-function watchedNodes(nodes: readonly Node[]): Watched {
-  const machines = nodes.flatMap((node) => internalIpv4(node) ?? []).toSorted();
-  return { machines, witnesses: machines.slice(0, WITNESSES) };
+interface Server {
+  readonly name: string;
+  readonly address: string;
+}
+
+/**
+ * Returns the nodes in an order that all of them share, so that both ends of a link choose the same detour. The third
+ * node can read and forge the packets. So if they are encrypted, `trusted` has the servers, and only those qualify. Pure.
+ */
+export function watchedNodes(nodes: readonly Node[], trusted: readonly Server[] | undefined): Watched {
+  const addressesOf = (some: readonly Node[]): string[] => some.flatMap((node) => internalIpv4(node) ?? []).toSorted();
+  const qualifies = (node: Node): boolean =>
+    trusted?.some(({ address, name }) => name === node.metadata.name && address === internalIpv4(node)) ?? true;
+  return { machines: addressesOf(nodes), witnesses: addressesOf(nodes.filter(qualifies)).slice(0, WITNESSES) };
+}
+
+export interface DetoursOptions {
+  /** The address of this node. */
+  readonly address: string;
+  readonly nodes: { list(): readonly Node[] };
+  readonly servers: () => readonly Server[];
+  readonly isEncrypted: () => boolean;
+  /** Called after {@link Detours.current} has changed. */
+  readonly onChange: () => void;
+  readonly clock: Clock;
+  readonly log: Logger;
 }
 
 /** Finds the nodes to which this node's link is broken, and for each a third node that reaches both. */
 export class Detours {
   /** The address of the third node, by the address of the node behind the broken link. */
   current: ReadonlyMap<string, string> = new Map();
-  private readonly address: string;
-  private readonly nodes: { list(): readonly Node[] };
-  private readonly onChange: () => void;
-  private readonly clock: Clock;
-  private readonly log: Logger;
+  private readonly options: DetoursOptions;
   private watched: Watched = { machines: [], witnesses: [] };
   private stopWatching: (() => void) | undefined;
   private stopped = false;
 
-  constructor(address: string, nodes: { list(): readonly Node[] }, onChange: () => void, clock: Clock, log: Logger) {
-    this.address = address;
-    this.nodes = nodes;
-    this.onChange = onChange;
-    this.clock = clock;
-    this.log = log;
+  constructor(options: DetoursOptions) {
+    this.options = options;
   }
 
-  /** Must be called at the start, and whenever a node has changed. */
+  /** Must be called at the start, and whenever a node or a setting has changed. */
   update(): void {
-    const { address, clock, log } = this;
-    this.watched = watchedNodes(this.nodes.list());
+    const { address, clock, isEncrypted, log, nodes, servers } = this.options;
+    this.watched = watchedNodes(nodes.list(), isEncrypted() ? servers() : undefined);
     if (this.stopped || this.watched.machines.length < MIN_NODES) return;
     const onRound = this.follow.bind(this);
     this.stopWatching ??= watchMachines({ address, watched: () => this.watched, onRound, clock, log });
@@ -55,7 +69,7 @@ export class Detours {
     const next = new Map([...findings].flatMap(([to, one]) => (one.type === "linkBroken" ? [[to, one.via]] : [])));
     if (isDeepStrictEqual(next, this.current)) return;
     this.current = next;
-    this.log.info("detours changed", { detours: Object.fromEntries(next) });
-    this.onChange();
+    this.options.log.info("detours changed", { detours: Object.fromEntries(next) });
+    this.options.onChange();
   }
 }
