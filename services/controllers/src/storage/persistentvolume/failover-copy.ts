@@ -2,6 +2,7 @@
 import { type EndedEpoch, type PersistentVolume } from "@trireme/api";
 import {
   type FreshCopy,
+  type ReplaceRequest,
   type Replacement,
   backupNodeOf,
   copyRecordOf,
@@ -15,6 +16,9 @@ export function failoverCopyOf(volume: PersistentVolume): FreshCopy | undefined 
   const isOutdated = isRestoredBetween(copyRecordOf(volume).revision ?? 0, Number(volume.metadata.resourceVersion));
   return isOutdated || recordOf(volume).check ? undefined : freshCopyOf(volume);
 }
+
+/** Whether a request restores a copy while its volume still waits for a dead node. */
+export const isEarlyRestore = ({ isFailover, upTo }: ReplaceRequest): boolean => Boolean(isFailover && upTo);
 
 /** Returns the copies of all volumes, if the snapshot `ref` is the copy of the first. */
 export function copiesFor(members: readonly PersistentVolume[], ref: string | undefined): FreshCopy[] | undefined {

@@ -57,6 +57,8 @@ it("passes no step to a claim once the restore has failed", async () => {
 it.each([
   ["a move", { source: "move" }, undefined, "Busy"],
   ["a committed restore", { source: "snapshot", upTo: "Switching" }, undefined, "Busy"],
+  ["a failover", { source: "snapshot", isFailover: true }, undefined, "Busy"],
+  ["an early restore", { source: "snapshot", isFailover: true, upTo: "Preparing" }, undefined, "other"],
   ["an ended restore", { source: "snapshot", upTo: "Confirming" }, undefined, "r"],
   ["a complete upload", { source: "upload", isUploaded: true }, undefined, "Busy"],
   ["a running upload", { source: "upload" }, {}, "Busy"],

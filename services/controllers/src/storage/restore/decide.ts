@@ -22,6 +22,7 @@ import {
   replacementOf,
 } from "@trireme/contracts";
 import { restoreGate } from "../../workloads/project/data.ts";
+import { isEarlyRestore } from "../persistentvolume/failover-copy.ts";
 import { isExpired, isFinished, statusWith } from "./requests.ts";
 import { type Failure, type Observed, isReady, startRestore, volumeOf } from "./start.ts";
 
@@ -113,7 +114,8 @@ function partFailure(observed: Observed, part: Part, step: keyof typeof UP_TO): 
   const { claim, name, other, own, progress, request } = part;
   if (claim === undefined) return { reason: "NoVolume", message: `the claim ${name} was deleted` };
   if (progress?.phase === "Failed") return { reason: progress.reason ?? "VolumeFailed", message: progress.text };
-  if (other !== undefined && !isAbandoned(observed, other))
+  // The recovery of a node removes it, which withdraws its early restores.
+  if (other !== undefined && !isAbandoned(observed, other) && !isEarlyRestore(other))
     return { reason: "Busy", message: `volume ${name} is busy with another restore, import or move` };
   if (request === undefined && (progress !== undefined || step !== "Preparing"))
     return { reason: "Cancelled", message: `the request for volume ${name} was withdrawn` };

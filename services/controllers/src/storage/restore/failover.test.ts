@@ -9,7 +9,7 @@ import {
   type Resource,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { LOCAL_PATH_PROVISIONER, MAX_LOSS, replaceRequestOf } from "@trireme/contracts";
+import { LOCAL_PATH_PROVISIONER, MAX_LOSS, NO_REQUEST, replaceRequestOf } from "@trireme/contracts";
 import type { RecoveryFacts } from "@trireme/operations";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
@@ -142,6 +142,53 @@ describe("after the loss of n1 with one volume", () => {
     expect(await requestAt(300_000)).toBe("none");
     for (const ms of [15_000, 1]) expect(await requestAt(ms)).toBe("Preparing");
     expect(await requestAt(lastMs)).toBe(last);
+  });
+
+  /** Returns the state after the early restore of `a` was requested. */
+  async function setUpPrepared() {
+    const world = setUp(15_000);
+    world.setReady("Unknown", "NodeDead");
+    world.cluster.deliver();
+    await world.step();
+    world.cluster.deliver();
+    const requests = () =>
+      world.cluster.list("persistentvolumeclaims").map((claim) => replaceRequestOf(claim as PersistentVolumeClaim));
+    expect(requests()).toMatchObject([{ upTo: "Preparing" }]);
+    return { ...world, requests };
+  }
+
+  it.each(["is removed", "returns, but is not ready"])("withdraws an early restore if the node %s", async (event) => {
+    const { cluster, keys, requests, setReady, step } = await setUpPrepared();
+    keys.length = 0;
+    if (event === "is removed") await cluster.context.client.resource(NODES).delete("n1");
+    else setReady("False");
+    cluster.deliver();
+    await step();
+    expect([keys, requests()]).toMatchObject([["n1"], [NO_REQUEST]]);
+  });
+
+  it("switches the other early restores if a claim rejects the write", async () => {
+    const { cluster, requests, step, wait } = await setUpPrepared();
+    cluster.put(PERSISTENTVOLUMES as Resource, volume("b", fresh()));
+    const metadata = { name: "b", namespace: "shop", uid: "b" };
+    cluster.put(PERSISTENTVOLUMECLAIMS, { metadata, spec: { replace: requests()[0]! } } as KubeObject);
+    cluster.deliver();
+    const rejected = cluster.requests.length + 1;
+    cluster.resultOf = () => (cluster.requests.length === rejected ? new TriremeError("Invalid", "too long") : "ok");
+    wait.ms = 0;
+    await step();
+    expect(requests().map((request) => request!.upTo ?? "Done")).toEqual(["Preparing", "Done"]);
+  });
+
+  it("does not delay the failover by the backoff of its early attempts", async () => {
+    const { cluster, setReady, step, wait } = setUp(1);
+    setReady("Unknown", "NodeDead");
+    cluster.deliver();
+    cluster.resultOf = () => new TriremeError("Invalid", "rejected");
+    await step();
+    wait.ms = 0;
+    await step();
+    expect(cluster.requests).toHaveLength(2);
   });
 
   it("retries with a backoff, which ends with the outage", async () => {

@@ -1,5 +1,5 @@
 import { type KubeObject, type Node, PERSISTENTVOLUMECLAIMS, type PersistentVolume, isNodeReady } from "@trireme/api";
-import { ProblemError, backoffDelay, errorFrom } from "@trireme/base";
+import { ProblemError, backoffDelay, errorFrom, ignoring } from "@trireme/base";
 import {
   type ReplaceRequest,
   activeReplacementOf,
@@ -18,7 +18,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { failoverCopyOf } from "../persistentvolume/failover-copy.ts";
+import { failoverCopyOf, isEarlyRestore } from "../persistentvolume/failover-copy.ts";
 
 const RECHECK_MS = 1000;
 /** Between the attempts of one outage. Each adds to the history of a claim. */
@@ -28,6 +28,14 @@ const PREPARE_WITHIN_MS = 30_000;
 
 /** `Prepare` restores the copies into new folders, which gives up no write. */
 type FailoverStep = "Wait" | "Prepare" | "Switch";
+
+/** Each step has its own backoff, so that failed early restores do not delay a failover. */
+interface Attempts {
+  readonly step: FailoverStep;
+  readonly count: number;
+  /** Monotonic. */
+  readonly nextAt: number;
+}
 
 /** Returns what the volumes of a lost node may do, if they wait for it for another `waitMs`. Pure. */
 export function failoverStep(node: Node, waitMs: number): FailoverStep {
@@ -56,8 +64,8 @@ export class FailoverController implements ReconcilerSpec {
   readonly workers = 1;
   private readonly context: ControllerContext;
   private readonly msUntilAbandoned: (node: Node) => number;
-  /** By node. `nextAt` is monotonic. */
-  private readonly attempts = new Map<string, { readonly count: number; readonly nextAt: number }>();
+  /** By node. */
+  private readonly attempts = new Map<string, Attempts>();
 
   /** `msUntilAbandoned` returns how long the volumes of an unreachable node still wait for it. */
   constructor(context: ControllerContext, msUntilAbandoned: (node: Node) => number) {
@@ -68,7 +76,7 @@ export class FailoverController implements ReconcilerSpec {
   watch(enqueue: (key: string) => void): () => void {
     const { nodes, volumes } = this.context.caches;
     return combineSubscriptions(
-      nodes.onChange(({ object }) => outageOf(object) && enqueue(object.metadata.name)),
+      nodes.onChange(({ object }) => !isNodeReady(object) && enqueue(object.metadata.name)),
       volumes.onChange(({ object }) => maxLossOf(object) && enqueue(homeOf(object))),
     );
   }
@@ -76,53 +84,51 @@ export class FailoverController implements ReconcilerSpec {
   async reconcile(name: string): Promise<Outcome | void> {
     const { caches, clock } = this.context;
     const node = caches.nodes.get("", name);
-    const isLost = node !== undefined && outageOf(node) !== undefined;
-    const own = isLost ? caches.volumes.list().filter((one) => homeOf(one) === name && failoverCopyOf(one)) : [];
+    // A restore fails by itself once the node is ready.
+    const isReady = node !== undefined && isNodeReady(node);
+    const own = isReady ? [] : caches.volumes.list().filter((one) => homeOf(one) === name && failoverCopyOf(one));
     if (own.length === 0) return void this.attempts.delete(name);
-    const step = failoverStep(node!, this.msUntilAbandoned(node!));
-    await this.settle(own, step);
+    const step = node && outageOf(node) ? failoverStep(node, this.msUntilAbandoned(node)) : "Wait";
+    if (step !== "Prepare") await this.settle(own, step);
+    if (this.attempts.get(name)?.step !== step) this.attempts.delete(name);
     const { count = 0, nextAt = 0 } = this.attempts.get(name) ?? {};
     if (step !== "Wait" && clock.monotonic() >= nextAt && !own.every(activeReplacementOf)) {
       await this.failOver(name, step);
-      this.attempts.set(name, { count: count + 1, nextAt: clock.monotonic() + backoffDelay(RETRY_BACKOFF, count) });
+      const delayMs = backoffDelay(RETRY_BACKOFF, count);
+      this.attempts.set(name, { step, count: count + 1, nextAt: clock.monotonic() + delayMs });
     }
     return { requeueAfterMs: RECHECK_MS };
   }
 
-  /** Lets the prepared restores of these volumes switch, or withdraws them if the wait has become longer. */
-  private async settle(volumes: readonly PersistentVolume[], step: FailoverStep): Promise<void> {
-    const { caches, client, log } = this.context;
-    for (const { name = "", namespace = "" } of step === "Prepare"
-      ? []
-      : volumes.map(({ spec }) => spec.claimRef ?? {})) {
+  /** Lets the early restores of these volumes switch, or withdraws them, since they block all other requests. */
+  private async settle(volumes: readonly PersistentVolume[], step: "Wait" | "Switch"): Promise<void> {
+    const { caches, client } = this.context;
+    for (const { name = "", namespace = "" } of volumes.map(({ spec }) => spec.claimRef ?? {})) {
       const claim = caches.claims.get(namespace, name);
       const request = claim && replaceRequestOf(claim);
-      if (!request?.isFailover || request.upTo === undefined) continue;
-      const next = step === "Switch" ? { ...request, upTo: undefined } : undefined;
-      // A tenant can make this write fail, which must not hold up other claims. The next check repeats it.
-      await client
-        .resource(PERSISTENTVOLUMECLAIMS, namespace)
-        .patch(name, requestPatch(claim!, next))
-        .catch((err: unknown) =>
-          log.warn("failed to update prepared failover", { claim: `${namespace}/${name}`, err }),
-        );
+      if (!request || !isEarlyRestore(request)) continue;
+      const patch = requestPatch(claim, step === "Switch" ? { ...request, upTo: undefined } : undefined);
+      const write = client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(name, patch);
+      await this.attempt(claim, ignoring("Conflict", write));
     }
   }
 
+  /** A tenant can make the write of its claim fail, which must not hold up those of others. */
+  private async attempt(claim: KubeObject, write: Promise<unknown>): Promise<void> {
+    await write.catch((thrown: unknown) => {
+      const { message } = thrown instanceof ProblemError ? thrown.problems[0]! : errorFrom(thrown);
+      this.context.events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", message);
+    });
+  }
+
   private async failOver(name: string, step: FailoverStep): Promise<void> {
-    const { client, events } = this.context;
-    const facts = await readFacts(client);
+    const facts = await readFacts(this.context.client);
     if (!facts.nodes.some((node) => node.metadata.name === name && outageOf(node) !== undefined)) return;
     const groups = continuingVolumes(name, facts);
     const placer = new VolumePlacer(groups.flat(), facts);
     for (const group of groups) {
       const claim = facts.claims.find(({ metadata }) => metadata.uid === group[0]!.spec.claimRef?.uid);
-      if (claim === undefined) continue;
-      // A tenant can make the request for its claim fail, which must not hold up those of others.
-      await this.request(claim, group, placer, step).catch((thrown: unknown) => {
-        const { message } = thrown instanceof ProblemError ? thrown.problems[0]! : errorFrom(thrown);
-        events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", message);
-      });
+      if (claim !== undefined) await this.attempt(claim, this.request(claim, group, placer, step));
     }
   }
 
