@@ -40,6 +40,15 @@ it("names the command that continues from a copy that is too old", () => {
   expect(alert!.reason).toContain("`tri volume restore uploads -p blog --snapshot 0a --node node2` discards");
 });
 
+it.each([
+  ["after", 6, ["Critical"]],
+  ["before", 4, []],
+])("reports a failover that has failed only if it began after the last copy: %s", (_, revision, severities) => {
+  const operation = { isFailover: true, phase: "Failed", message: "no room", revision } as x.Replacement;
+  const failed = x.withRecord(volume({ ...FRESH, revision: 5 }), { operation });
+  expect(alertsOf(failed, { nodes: LOST })!.map(({ severity }) => severity)).toEqual(severities);
+});
+
 it("names the writes that a failover has left behind, until their folder is deleted", () => {
   const lost = { from: START, to: START + 120_000 };
   const moved = volume({}, {}, "node2");

@@ -37,13 +37,15 @@ function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
   if (volume.metadata.annotations?.[MAX_LOSS] === undefined) return [];
   const claim = volume.spec.claimRef?.name;
   const home = pinnedNodeOf(volume) ?? "";
-  const { copy, problem } = copyRecordOf(volume);
+  const { copy, problem, revision: copyRevision = 0 } = copyRecordOf(volume);
   const isHeld = copy !== undefined && !isLost(context, copy.holder);
-  const { isFailover, message, phase } = replacementOf(volume) ?? {};
+  const { isFailover, message, phase, revision = 0 } = replacementOf(volume) ?? {};
+  // A failover from before the last copy belongs to an earlier outage.
+  const hasFailed = isFailover && phase === "Failed" && revision > copyRevision;
   const isFresh = isHeld && freshCopyOf(volume) !== undefined;
   const finding = { id: `copy/${claim}`, type: "CopyStale" };
   if (maxLossOf(volume) !== undefined && isLost(context, home)) {
-    if (isFresh && !(isFailover && phase === "Failed")) return [];
+    if (isFresh && !hasFailed) return [];
     const flaw = isFresh ? `was not restored: ${quoted(message)}` : isHeld ? "is too old" : `is on ${copy?.holder}`;
     const state = copy ? `its copy of ${formatTime(copy.at)} ${flaw}` : "it has no copy";
     const otherwise = isHeld
