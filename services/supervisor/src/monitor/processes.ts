@@ -1,5 +1,5 @@
-import type { MachineStatus } from "@trireme/contracts";
 /** Judges the processes of a machine from successive samples of their pid files. Pure. */
+import type { MachineStatus } from "@trireme/contracts";
 
 /** A process that should be running. */
 export interface ProcessSample {
