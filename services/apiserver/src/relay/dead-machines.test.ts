@@ -1,8 +1,14 @@
-import { type KubeObject, LEASES, type Lease, NODES, type Node, findCondition } from "@trireme/api";
+import { HOST_LABEL, type KubeObject, LEASES, type Lease, NODES, type Node, findCondition } from "@trireme/api";
+import { ManualClock } from "@trireme/base";
 import { NODE_SHUTTING_DOWN, isNodeDead, outageOf } from "@trireme/contracts";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { type Reachability, watchMachines } from "@trireme/machine";
+import { hostRecordName } from "@trireme/pki";
+import { silentLogger } from "@trireme/telemetry";
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { startPipeline } from "../../testing/fixture.ts";
-import { recordDeath, watchedHosts } from "./dead-machines.ts";
+import { DeadMachines, recordDeath, watchedHosts } from "./dead-machines.ts";
+
+vi.mock("@trireme/machine", async (original) => ({ ...(await original<object>()), watchMachines: vi.fn() }));
 
 it.each([
   ["sssnn", "012"],
@@ -57,4 +63,32 @@ it("continues an earlier outage, so that its waits do not begin again", async ()
 it("records a shutdown as such", async () => {
   await declareDead("a", { status: "False", message: NODE_SHUTTING_DOWN });
   expect(findCondition(nodeOf("a").status, "Ready")).toMatchObject({ status: "Unknown", reason: "NodeShutDown" });
+});
+
+it("records each silence of a machine once, and no broken link", async () => {
+  for (const [index, name] of ["a", "b", "c"].entries()) {
+    const metadata = { name: hostRecordName(name), namespace: "kube-system", labels: { [HOST_LABEL]: "server" } };
+    const data = { role: "server", address: `10.0.0.${index}`, hostId: name };
+    await api.create({ apiVersion: "v1", kind: "ConfigMap", metadata, data } as KubeObject);
+    await api.create({
+      apiVersion: "v1",
+      kind: "Node",
+      metadata: { name },
+      status: { conditions: [{ type: "Ready", status: "True" }] },
+    } as KubeObject);
+  }
+  const { cache, pipeline } = api;
+  const recorded: unknown[] = [];
+  const log = { ...silentLogger, info: (_: string, keys?: object) => void recorded.push(keys) };
+  new DeadMachines({ cache, pipeline, address: "10.0.0.0", clock: new ManualClock(), log }).start();
+  const { onRound } = vi.mocked(watchMachines).mock.lastCall![0];
+  const findings = new Map<string, Reachability>([
+    ["10.0.0.1", { type: "dead" }],
+    ["10.0.0.2", { type: "linkBroken", via: "10.0.0.1" }],
+  ]);
+  onRound(findings);
+  await expect.poll(() => recorded).toEqual([{ machine: "b" }]);
+  expect(["b", "c"].map((name) => isNodeDead(nodeOf(name)))).toEqual([true, false]);
+  for (const round of [findings, new Map(), findings]) onRound(round);
+  await expect.poll(() => recorded).toHaveLength(2);
 });

@@ -55,3 +55,12 @@ it.each(["protection", "replicas"])("stops if the cluster does not regain its %s
   await expect(run()).rejects.toMatchObject({ outcome: expect.stringContaining("`tri cluster reboot b c`") });
   expect(rebooted).toEqual(["a"]);
 });
+
+it("stops if it cannot read the cluster after a reboot", async () => {
+  const { rebooted, run } = setUp((done) => {
+    if (done.length > 0) throw new Error("connection refused");
+    return {};
+  });
+  await expect(run()).rejects.toThrow("connection refused");
+  expect(rebooted).toEqual(["a"]);
+});

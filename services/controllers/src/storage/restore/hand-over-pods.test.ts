@@ -37,6 +37,7 @@ it.each<[string, Pod[], Partial<PodsObserved>, string]>([
   ["waits until its replacement is placed", [MARKED, pod("api-2", undefined), pod("web-1", "a")], {}, "Replicas"],
   ["then marks the next", [MARKED, pod("api-2", "b"), pod("web-1", "a")], {}, "Replicas mark web-1"],
   ["does not wait for a replacement without a node", [MARKED, UNSCHEDULABLE], {}, "Done"],
+  ["marks no replica that is not ready", [pod("api-1", "a", {}, { status: "False" })], {}, "Done"],
   ["leaves a service that stops first", [pod("api-1", "a")], { surgingReplicasOf: () => undefined }, "Done"],
   ["then evicts the primary", DATABASE, {}, "Primaries evict db-0"],
   ["does so beside a slow start", [MARKED, pod("web-1", "a"), ...DATABASE], LATE, "Primaries mark web-1 evict db-0"],

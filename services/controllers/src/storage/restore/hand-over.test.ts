@@ -8,10 +8,13 @@ import {
   PERSISTENTVOLUMES,
   PODS,
   type PersistentVolumeClaim,
+  REPLICATED_CLAIM,
   type Resource,
+  formatTime,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, handOverOf } from "@trireme/contracts";
+import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, PRIMARY_LABELS, handOverOf } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -65,7 +68,7 @@ function setUp(limited = ["a", "b"]) {
     const request = claims.map(({ spec }) => spec.replace).find((one) => one?.id);
     return { phase: handOverOf(node), request };
   };
-  return { cluster, resetClaim, run, setNode, setVolume };
+  return { cluster, put, resetClaim, run, setNode, setVolume };
 }
 
 const FINISHED = { phase: "Finished", request: undefined };
@@ -73,6 +76,17 @@ const FINISHED = { phase: "Finished", request: undefined };
 it("moves the volumes of a pod together", async () => {
   const request = { source: "move", isHandOver: true, node: "n2", others: ["b"] };
   expect(await setUp().run()).toMatchObject({ phase: "Moving", request });
+});
+
+it("moves no volume until a primary has stopped", async () => {
+  const { cluster, put, run } = setUp();
+  const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "db", controller: true }];
+  const member = { annotations: { [REPLICATED_CLAIM]: "data" }, labels: PRIMARY_LABELS, ownerReferences };
+  const metadata = { name: "db-0", namespace: "shop", deletionTimestamp: formatTime(0), ...member };
+  put(PODS, { metadata, spec: { nodeName: "n1", containers: [] } });
+  expect(await run()).toEqual({ phase: "Moving", request: undefined });
+  cluster.remove(PODS as Resource, "shop", "db-0");
+  expect((await run()).request).toMatchObject({ node: "n2" });
 });
 
 it("moves no volume whose pod has another one without max_loss", async () => {
