@@ -100,15 +100,7 @@ export class Network {
     this.options = options;
     this.publicKey = wireguardKey(keyFile);
     this.tunnels = new Tunnels(config.address, ranges, keyFile, clock);
-    this.detours = new Detours({
-      address: config.address,
-      nodes: informers.nodes,
-      servers: () => options.servers.servers,
-      isEncrypted,
-      onChange: () => this.routes.requestUpdate(),
-      clock,
-      log,
-    });
+    this.detours = this.createDetours(isEncrypted);
     this.routes = new Routes({
       self: config.name,
       address: config.address,
@@ -171,6 +163,19 @@ export class Network {
       onPrimaries: (fronts) => options.lostNodes.resetFormerPrimaries(fronts),
       events,
       metrics,
+      clock,
+      log,
+    });
+  }
+
+  private createDetours(isEncrypted: () => boolean): Detours {
+    const { clock, config, informers, log, servers } = this.options;
+    return new Detours({
+      address: config.address,
+      nodes: informers.nodes,
+      servers: () => servers.servers,
+      isEncrypted,
+      onChange: () => this.routes.requestUpdate(),
       clock,
       log,
     });

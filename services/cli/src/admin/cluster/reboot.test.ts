@@ -23,6 +23,7 @@ function setUp(after: (rebooted: readonly string[]) => Partial<Shortfalls> = () 
   const defaults = {
     names: [],
     timeoutMs: 0,
+    stableMs: 0,
     isDryRun: false,
     confirm: async () => {},
     progress: createProgress(() => {}),
@@ -63,4 +64,17 @@ it("stops if it cannot read the cluster after a reboot", async () => {
   });
   await expect(run()).rejects.toThrow("connection refused");
   expect(rebooted).toEqual(["a"]);
+});
+
+it("stops if the cluster has not been whole for long enough", async () => {
+  const { rebooted, run } = setUp();
+  await expect(run({ stableMs: 10_000 })).rejects.toThrow("has not stayed whole");
+  expect(rebooted).toEqual(["a"]);
+});
+
+it("reboots nothing if a machine fails while the question is open", async () => {
+  const protection: string[] = [];
+  const { rebooted, run } = setUp(() => ({ protection }));
+  await expect(run({ confirm: async () => void protection.push("node c is not ready") })).rejects.toThrow("node c");
+  expect(rebooted).toEqual([]);
 });

@@ -17,8 +17,6 @@ import { quote } from "./ssh.ts";
 /** The time for the shutdown of a node. Its hand-over may take half, which suffices for a large volume. */
 export const REBOOT_SHUTDOWN_SECONDS = 1200;
 const POLL_MS = 2000;
-/** How long the cluster must stay whole. A status may be stale until the controllers have a new leader. */
-const STABLE_MS = 10_000;
 const BOOT_ID = "cat /proc/sys/kernel/random/boot_id";
 
 /** A cluster whose machines are reached through ssh, or a local one. */
@@ -35,6 +33,8 @@ export interface RebootOptions {
   readonly names: readonly string[];
   /** For the boot of each machine, and again for the cluster to become whole. */
   readonly timeoutMs: number;
+  /** How long the cluster must then stay whole. A status may be stale until the controllers have a new leader. */
+  readonly stableMs: number;
   readonly isDryRun: boolean;
   /** Throws unless the user agrees. */
   readonly confirm: (consequence: string) => Promise<void>;
@@ -46,15 +46,20 @@ export async function rebootInTurn(cluster: Rebootable, options: RebootOptions):
   const { confirm, isDryRun, progress, timeoutMs } = options;
   const machines = selectMachines(cluster, options.names);
   const names = machines.map(({ name }) => name);
-  const before = await progress.step("check the cluster", () => cluster.shortfalls());
-  failOn(before.protection.map(notWhole), UNCHANGED);
+  const check = async (): Promise<Shortfalls> => {
+    const shortfalls = await progress.step("check the cluster", () => cluster.shortfalls());
+    failOn(shortfalls.protection.map(notWhole), UNCHANGED);
+    return shortfalls;
+  };
+  const before = await check();
   const stops: string[] = [];
   for (const { name } of machines.filter(({ isNode }) => isNode)) {
     const services = stoppedServices(await progress.step(`${name}: simulate`, () => cluster.forecastDrain(name)));
     if (services.length > 0) stops.push(`The reboot of ${name} stops ${services.join(", ")} until it is back.`);
   }
   if (isDryRun) for (const text of stops) progress.note(text);
-  else if (stops.length > 0) await confirm(stops.join(" "));
+  // The question may stay open for any time.
+  else if (stops.length > 0) await confirm(stops.join(" ")).then(check);
   for (const [index, name] of isDryRun ? [] : names.entries()) {
     const rest = names.slice(index + 1).join(" ");
     const next = rest === "" ? "it is the last machine" : `then run \`tri cluster reboot ${rest}\``;
@@ -86,7 +91,7 @@ function notWhole(message: string): Problem {
 
 /** A workload that lacked replicas before the first reboot is not waited for. */
 async function waitUntilWhole(cluster: Rebootable, before: Shortfalls, options: RebootOptions): Promise<void> {
-  const { progress, timeoutMs } = options;
+  const { progress, stableMs, timeoutMs } = options;
   let missing: readonly string[] = [];
   let wholeSince = Infinity;
   const isStable = async (): Promise<boolean> => {
@@ -96,11 +101,12 @@ async function waitUntilWhole(cluster: Rebootable, before: Shortfalls, options: 
     );
     wholeSince = missing.length > 0 ? Infinity : Math.min(wholeSince, performance.now());
     progress.tick(missing[0]);
-    return performance.now() - wholeSince >= STABLE_MS;
+    return performance.now() - wholeSince >= stableMs;
   };
-  await pollUntil(isStable, { intervalMs: POLL_MS, timeoutMs });
+  const hasSettled = await pollUntil(isStable, { intervalMs: POLL_MS, timeoutMs });
   progress.tick();
-  if (missing.length > 0) throw new CliError(missing.map(notWhole));
+  if (!hasSettled)
+    throw new CliError((missing.length > 0 ? missing : ["the cluster has not stayed whole"]).map(notWhole));
 }
 
 /** Throws unless each machine responds to ssh, and belongs to the cluster. */

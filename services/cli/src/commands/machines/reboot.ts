@@ -26,6 +26,7 @@ interface Options extends AccessOptions, ClusterSelection {
 
 /** A standby may have to copy its whole database. */
 const TIMEOUT_MS = 900_000;
+const STABLE_MS = 10_000;
 
 const HELP = `
 The command refuses to start unless the cluster is whole: all machines are ready, the store's members
@@ -53,7 +54,7 @@ export function rebootCommand(): Command {
     const { dryRun: isDryRun = false, timeout: timeoutMs = TIMEOUT_MS } = options;
     const run = async (cluster: Rebootable, progress: Progress): Promise<string> => {
       const confirm = confirmUnless(options.yes);
-      const done = await rebootInTurn(cluster, { names, timeoutMs, isDryRun, confirm, progress });
+      const done = await rebootInTurn(cluster, { names, timeoutMs, stableMs: STABLE_MS, isDryRun, confirm, progress });
       return `${isDryRun ? "would reboot" : "rebooted"} ${done.join(", ")}; the cluster is whole`;
     };
     const local = options.via === undefined ? selectTarget(options).local : undefined;

@@ -130,7 +130,7 @@ for line in sys.stdin: page[0] = ord(line[0]); print(flush=True)`;
   await settle();
   // The receiver shares the file system, so the write must precede its sync.
   async function* read(): Entries {
-    yield* first.read(() => {});
+    yield* first.read();
     writer.stdin.end("2\n");
     await once(writer, "exit");
   }

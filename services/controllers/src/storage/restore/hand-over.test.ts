@@ -13,7 +13,6 @@ import {
   formatTime,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, handOverOf } from "@trireme/contracts";
 import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, PRIMARY_LABELS, handOverOf } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { expect, it } from "vitest";
