@@ -21,7 +21,9 @@ it.each([
 });
 
 let api: Awaited<ReturnType<typeof startPipeline>>;
-beforeEach(async () => void (api = await startPipeline()));
+beforeEach(async () => {
+  api = await startPipeline();
+});
 afterEach(() => api.stop());
 
 const nodeOf = (name: string): Node => api.cache.of(NODES).get(name)!.object as Node;
