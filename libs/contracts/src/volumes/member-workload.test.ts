@@ -58,9 +58,9 @@ it("gives the primary's label to the template of members, but not to a pod or an
 });
 
 it.each([
-  ['{"state":"creating replica"}', { state: "creating replica" }, true],
-  ['{"state":"`x`","tags":{"altered":{"a.b":1,"`x`":2}}}', { altered: new Map([["a.b", 1]]) }, false],
-  ["malformed", {}, false],
+  ['{"state":"creating replica"}', { state: "creating replica", hasOldKit: true }, true],
+  ['{"state":"`x`","tags":{"altered":{"a.b":1,"`x`":2}}}', { altered: new Map([["a.b", 1]]), hasOldKit: true }, false],
+  ["malformed", { hasOldKit: false }, false],
 ])("keeps only the plain words of the report %s", (report, expected, copies) => {
   const pod = { metadata: { name: "db-0", annotations: { [MEMBER_STATUS]: report } } };
   expect([memberReportOf(pod), isCopying(pod)]).toEqual([expected, copies]);
