@@ -1,8 +1,9 @@
-import { HAND_OVER, WARM_UP_SECONDS } from "@trireme/api";
+import { HAND_OVER, type Pod, WARM_UP_SECONDS } from "@trireme/api";
+import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { COPY_TOOLS } from "@trireme/contracts";
+import { COPY_TOOLS, PORTS_CLOSED } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { type DrainOptions, handOver, podsToDrain } from "./drain.ts";
+import { type DrainEvent, type DrainOptions, handOver, podsToDrain, waitUntilServing } from "./drain.ts";
 
 const SERVICE = { [WARM_UP_SECONDS]: "6" };
 
@@ -49,4 +50,32 @@ it.each([
   };
   await handOver({ client, now: () => now, sleep, deadline: Infinity }, "node1");
   expect(now).toBe(expectedMs);
+});
+
+it.each([
+  ["until its replacement listens", SERVICE, ["Ready"], 40_000, "40000 starting"],
+  ["for five minutes at most", SERVICE, ["Ready"], Infinity, "300000 starting Timeout"],
+  ["only if it has served", SERVICE, [], Infinity, "0"],
+  ["only if it is a compose service", {}, ["Ready"], Infinity, "0"],
+])("waits for a pod that has moved %s", async (_, annotations, conditions, listensAt, expected) => {
+  let now = 0;
+  const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "u", controller: true }];
+  const metadata = { name: "db-0", namespace: "shop", annotations, ownerReferences };
+  const pod = (types: string[]) =>
+    ({ metadata, spec: {}, status: { conditions: types.map((type) => ({ type, status: "True" })) } }) as Pod;
+  const list = async () => ({ items: [pod(now < listensAt ? ["Ready", PORTS_CLOSED] : ["Ready"])] });
+  const client = { resource: () => ({ get: async () => ({ spec: { selector: {} } }), list }) } as unknown as ApiClient;
+  const sleep = async (ms: number): Promise<void> => {
+    now += ms;
+  };
+  const seen: string[] = [];
+  const context = {
+    client,
+    now: () => now,
+    sleep,
+    deadline: Infinity,
+    report: ({ type }: DrainEvent) => seen.push(type),
+  };
+  await waitUntilServing(context, [pod(conditions)]).catch((error: unknown) => seen.push(errorFrom(error).code));
+  expect([now, ...seen].join(" ")).toBe(expected);
 });

@@ -13,7 +13,14 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { handOverOf, handOverPatch, isComposeService, msWhileLeaving, unsavedPaths } from "@trireme/contracts";
+import {
+  handOverOf,
+  handOverPatch,
+  isComposeService,
+  isListening,
+  msWhileLeaving,
+  unsavedPaths,
+} from "@trireme/contracts";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {
@@ -30,6 +37,8 @@ export interface DrainOptions {
 
 export type DrainEvent =
   | { readonly type: "evicting" | "evicted"; readonly pod: Pod }
+  /** The pod replaces one that has moved, and does not serve yet. */
+  | { readonly type: "starting"; readonly pod: Pod }
   /** Reported once per pod. */
   | { readonly type: "blocked"; readonly pod: Pod; readonly reason: string }
   | { readonly type: "replaced"; readonly pod: Pod; readonly replacement: Pod };
@@ -49,6 +58,8 @@ const POLL_MS = 250;
 const BLOCKED_MS = 60_000;
 /** How long to wait for a controller or the scheduler. Covers a change of leader, and the first backoff of a Job. */
 const CONTROLLER_MS = 20_000;
+/** How long a moved service may take to serve again. */
+const SERVING_MS = 300_000;
 
 /** Cordons or uncordons a node. Returns whether it changed. */
 export async function setUnschedulable(client: ApiClient, name: string, unschedulable: boolean): Promise<boolean> {
@@ -169,6 +180,25 @@ export async function drainNode(context: DrainContext, node: string, options: Dr
   for (const pod of pods) {
     await waitUntilGone(context, pod, Infinity, options);
     report({ type: "evicted", pod });
+  }
+}
+
+/**
+ * Waits until the compose services of pods that have moved serve again, so that the next drain finds them running.
+ * `pods` are the old pods, as they were before the drain. Throws Timeout.
+ */
+export async function waitUntilServing(context: DrainContext, pods: readonly Pod[]): Promise<void> {
+  const bounded = { ...context, deadline: Math.min(context.deadline, context.now() + SERVING_MS) };
+  for (const pod of pods.filter((one) => isComposeService(one) && isListening(one))) {
+    let isReported = false;
+    await poll(bounded, `the replacement of pod ${keyOf(pod)} to serve`, Infinity, async () => {
+      const siblings = (await siblingsOf(context.client, pod)).filter(({ metadata }) => !metadata.deletionTimestamp);
+      // A service without pods has been stopped or released meanwhile.
+      if (siblings.length === 0 || siblings.some(isListening)) return true;
+      if (!isReported) context.report({ type: "starting", pod: siblings[0]! });
+      isReported = true;
+      return false;
+    });
   }
 }
 

@@ -54,5 +54,6 @@ export {
   isCordonObserved,
   podsToDrain,
   setUnschedulable,
+  waitUntilServing,
 } from "./drain.ts";
 export { FORECAST_RESOURCES, type Forecast, type ForecastRequest, type WhatIf } from "./forecast.ts";

@@ -20,6 +20,7 @@ import {
   handOver,
   podsToDrain,
   setUnschedulable,
+  waitUntilServing,
 } from "@trireme/controller";
 import { claimKeyOf, homeOf, isMember, isPrimary, standbysNameOf } from "@trireme/contracts";
 import { awaitsNode } from "@trireme/release";
@@ -152,11 +153,17 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
   const state = `the drain stops, and evicted pods start elsewhere; repeat it, or run \`tri node uncordon ${nodes.join(" ")}\``;
   using _state = announceOnInterrupt(state);
   const deadline = Date.now() + (options.timeout ?? Infinity);
-  const context = { client, now: Date.now, sleep, deadline, report: (event: DrainEvent) => print(describe(event)) };
   for (const node of nodes) {
+    const moved: Pod[] = [];
+    const report = (event: DrainEvent): void => {
+      if (event.type === "replaced" && event.replacement.spec.nodeName) moved.push(event.pod);
+      print(describe(event));
+    };
+    const context = { client, now: Date.now, sleep, deadline, report };
     try {
-      if (!isDryRun && !options.podSelector) await handOverNode(context, node, forecast, options);
+      if (!isDryRun && !options.podSelector) moved.push(...(await handOverNode(context, node, forecast, options)));
       if (!isDryRun) await drainNode(context, node, options);
+      await waitUntilServing(context, moved);
     } catch (cause) {
       if (!hasCode(cause, "Timeout")) throw cause;
       const fix = `the node stays cordoned; repeat the command to continue, or run \`tri node uncordon ${node}\``;
@@ -179,13 +186,16 @@ async function simulate(client: ApiClient, nodes: string[], options: DrainFlags)
   }
 }
 
-/** Throws if a volume has stayed against the forecast, since the user has not agreed to stop its service. */
+/**
+ * Returns the pods that have left. Throws if a volume has stayed against the forecast, since the user has not agreed to
+ * stop its service.
+ */
 async function handOverNode(
   context: DrainContext,
   node: string,
   forecast: Forecast | undefined,
   { yes }: DrainFlags,
-): Promise<void> {
+): Promise<Pod[]> {
   const expected = (forecast?.volumes ?? []).filter(({ from }) => from === node);
   for (const { claim, namespace } of expected) print(`moving volume ${namespace}/${claim}`);
   const podsOfNode = async (): Promise<Pod[]> =>
@@ -195,11 +205,12 @@ async function handOverNode(
   print(`node/${node} handing over`);
   await handOver(context, node);
   const left = new Set((await podsOfNode()).map(({ metadata }) => metadata.uid));
-  for (const pod of before.filter(({ metadata }) => !left.has(metadata.uid))) {
+  const moved = before.filter(({ metadata }) => !left.has(metadata.uid));
+  for (const pod of moved) {
     const rest = isMember(pod) ? `; its database lacks a standby until ${node} is uncordoned` : "";
     print(`pod/${pod.metadata.name} handed over${rest}`);
   }
-  if (expected.length === 0) return;
+  if (expected.length === 0) return moved;
   const { items } = await context.client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
   for (const { claim, namespace } of expected) {
     const key = `${namespace}/${claim}`;
@@ -214,6 +225,7 @@ async function handOverNode(
       });
     }
   }
+  return moved;
 }
 
 /** Reports the members whose database already lacks a node. The drain would stop the other pods, and then never end. */
@@ -249,6 +261,8 @@ function describe(event: DrainEvent): string {
         return `pod/${name} waits for ${event.pod.spec.nodeName}; its database lacks a standby until that is uncordoned`;
       return `pod/${name} replaced by ${metadata.name}${spec.nodeName ? ` on ${spec.nodeName}` : ", which is pending"}`;
     }
+    case "starting":
+      return `waiting until pod ${keyOf(event.pod)} serves`;
     case "evicted":
       return `pod/${name} evicted`;
   }
