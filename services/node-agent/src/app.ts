@@ -343,6 +343,7 @@ export class Agent {
       hooks: new BackupHooks(kubelet.commands, kubelet.index),
       drivers: new DriverMounts(findKubeletDir(config.dir), () => informers.pods.list()),
       store: this.repositories.store,
+      unpackImage: (namespace, image) => this.images.unpack(namespace, image),
       cutoff: this.retention.cutoff,
       client,
       events,

@@ -15,7 +15,7 @@ import { FreshCopies } from "./storage/backups/fresh-copies.ts";
 import type { NodeBackupOptions } from "./storage/backups/node-backup.ts";
 import { Staging } from "./storage/backups/staging.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
-import { Replacer } from "./storage/replacement/replacer.ts";
+import { Replacer, type ReplacerOptions } from "./storage/replacement/replacer.ts";
 import type { SnapshotStore } from "./storage/repositories/snapshot-store.ts";
 import { readVolume } from "./storage/volumes/claims.ts";
 import { Reclaimer } from "./storage/volumes/reclaimer.ts";
@@ -37,6 +37,7 @@ export interface NodeDataOptions extends Pick<NodeBackupOptions, "drivers" | "ev
   readonly volumes: Volumes;
   readonly store: SnapshotStore;
   readonly cgroups: Pick<PodCgroups, "directoriesOf" | "uids">;
+  readonly unpackImage: ReplacerOptions["unpackImage"];
   readonly cutoff: Cutoff;
   readonly projectOf: (namespace: string) => string;
   /** Runs a job whose programs count for the project of a namespace. */
@@ -82,6 +83,7 @@ export class NodeData {
       isSaving: (volume) => backups.isSaving(volume) || copies.isCopying(volume),
       readVolume: (name) => readVolume(options.client, name),
       ownNode: () => informers.nodes.get("", node),
+      nodeOf: (name) => informers.nodes.get("", name),
       hasBackups: () => hasBackups(settings.current),
       hasRoom: (path, bytes) => this.makeRoom(path, bytes),
       onSetAside: (volume, path) => {

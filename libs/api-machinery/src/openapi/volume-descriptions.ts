@@ -97,6 +97,7 @@ export const VOLUME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "Replacement.since": `The start of the phase, ${TIME}.`,
   "Replacement.revision": "The resourceVersion of the claim when the request was accepted.",
   "Replacement.isFromCopies": "Whether the snapshots are kept as copies of volumes with max_loss, and not as backups.",
+  "Replacement.images": "The images of the pods that follow the volumes to the node, which unpacks them in advance.",
   ReplacementSnapshot: "The snapshot that fills a volume.",
   "ReplacementSnapshot.id": "The id of the snapshot.",
   "ReplacementSnapshot.at": `The instant of the data, ${TIME}.`,

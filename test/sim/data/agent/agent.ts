@@ -108,6 +108,7 @@ export class Agent {
       hooks: new BackupHooks({ execSync: notSimulated }, { readPod: notSimulated }),
       drivers: new DriverMounts("/var/lib/kubelet", () => pods.list()),
       cutoff: (periodMs) => (options.isExpiring() ? process.now() : retention.cutoff(periodMs)),
+      unpackImage: async () => ({ status: "found", blobs: [], isPulled: true }),
       projectOf: (namespace) => namespace,
       runFor: (_, job) => job(),
       warn: (reason, message) => this.node && events.warning(this.node, reason, message),

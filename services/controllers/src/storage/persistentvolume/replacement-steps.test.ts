@@ -1,5 +1,5 @@
 /** Goal: single decisions that the complete runs of decide-requests.test.ts do not reach. */
-import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { advanceReplacement } from "./advance-replacement.ts";
@@ -61,4 +61,23 @@ it.each<[string, PersistentVolume, Partial<x.ReplaceRequest>]>([
   expect(
     startReplacement(observe(volume), volume, { id: "r", source: "snapshot", node: "n1", ...request }).message,
   ).toBe(message);
+});
+
+it.each<[Partial<x.ReplaceRequest>, string[] | undefined]>([
+  [{ source: "move", node: "n2" }, ["tools:1", "db:1", "ns.trireme.local/own:1"]],
+  [{ source: "snapshot", node: "n2" }, ["tools:1", "db:1", "ns.trireme.local/own:1"]],
+  [{ source: "snapshot", node: "n1" }, undefined],
+])("the request %j lets its node prepare the images %j", (request, expected) => {
+  const local = ["loaded:1", "ns.trireme.local/own:1"].map((image) => ({ image, imagePullPolicy: "Never" }));
+  const pod = {
+    metadata: { name: "db-0", ownerReferences: [{ controller: true }] },
+    spec: { initContainers: [{ image: "tools:1" }, { image: "db:1" }], containers: [{ image: "db:1" }, ...local] },
+  } as Pod;
+  const started = startReplacement({ ...observe(folder), pods: [pod] }, folder, {
+    id: "r",
+    source: "move",
+    ...request,
+  });
+  expect(started).toMatchObject({ phase: "Checking" });
+  expect((started as x.Replacement).images).toEqual(expected);
 });

@@ -4,6 +4,7 @@ import {
   type Node,
   type PersistentVolume,
   type Pod,
+  containersOf,
   controllerOf,
   isNodeReady,
   isPodTerminal,
@@ -20,11 +21,13 @@ import {
   generationOf,
   homeOf,
   isDriverVolume,
+  isImageName,
   isMountPod,
   isPinnedElsewhere,
   isReadOnlyFolder,
   isSavedDriverVolume,
   maxLossOf,
+  projectOfImage,
   recordOf,
   savedFolderOf,
 } from "@trireme/contracts";
@@ -32,6 +35,9 @@ import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@tri
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { copiesFor, failoverProblem } from "./failover-copy.ts";
 import { roomProblem } from "./room.ts";
+
+/** Bounds the record of a replacement. The node gets further images when their pods start. */
+const MAX_IMAGES = 16;
 
 export const nodeOf = (volume: PersistentVolume): string => (isDriverVolume(volume) ? "" : homeOf(volume));
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
@@ -91,9 +97,11 @@ export function startReplacement(
   const [from, second] = [...left].filter((name) => source === "move" || isAvailable(observed, name));
   if (second !== undefined)
     return refusal(`the volumes are on different nodes, ${from} and ${second}: name one at a time`);
+  const arriving = members.filter((one) => isPinnedElsewhere(one, node));
   // A move leaves out the volumes that the target already reaches.
-  if (source === "move") members = members.filter((one) => isPinnedElsewhere(one, node));
+  if (source === "move") members = arriving;
   const copies = source === "snapshot" ? copiesFor(members, ref) : undefined;
+  const images = imagesToPrepare(usersOf(observed, arriving));
   const replacement: Replacement = {
     id,
     source,
@@ -107,6 +115,7 @@ export function startReplacement(
     }),
     ...(request.isFailover === true && { isFailover: true }),
     ...(source === "move" && request.isHandOver && members.every(maxLossOf) && { isFromCopies: true }),
+    ...(images.length > 0 && { images }),
     volumes: members.map(({ metadata }) => metadata.name),
     phase: "Checking",
     revision: Number(observed.claim.metadata.resourceVersion ?? 0),
@@ -129,6 +138,14 @@ export function startReplacement(
   if (first.spec.nodeAffinity === undefined)
     return refusal(`volume ${claimOf(first)} is a folder that all nodes share, and needs no move`, "NoMoveNeeded");
   return refusal(`node ${node} already has volume ${claimOf(first)}: name a volume that is on another node`);
+}
+
+/** Leaves out an image that must not be pulled, since a third party could own its name in a registry. */
+function imagesToPrepare(pods: readonly Pod[]): string[] {
+  const images = pods
+    .flatMap((pod) => containersOf(pod))
+    .flatMap(({ image = "", imagePullPolicy }) => (imagePullPolicy !== "Never" || projectOfImage(image) ? image : []));
+  return [...new Set(images.filter((image) => isImageName(image)))].slice(0, MAX_IMAGES);
 }
 
 function canMount(volume: PersistentVolume, node: Node): boolean {

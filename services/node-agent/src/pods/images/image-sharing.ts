@@ -1,6 +1,6 @@
 import type { Node } from "@trireme/api";
 import { ContentStore, type Cri } from "@trireme/cri";
-import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/contracts";
+import { IMAGES_PATH, type NodeInspection, PROJECT_IMAGES_PATH } from "@trireme/contracts";
 import { blobFolderOf } from "@trireme/machine";
 import { runProgram, syncDirectory } from "@trireme/system";
 import type { ServingTls } from "@trireme/pki";
@@ -35,6 +35,7 @@ export interface ImageSharingOptions extends ImageListOptions {
 export class ImageSharing {
   readonly images: PushedImages;
   readonly handlers: readonly PathHandler[];
+  private readonly inspector: ImageInspector;
   private readonly projects: ProjectUploads;
   private readonly store: ContentStore;
   private readonly uploads: BlobUploads;
@@ -51,11 +52,17 @@ export class ImageSharing {
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ ...options, store, images });
     const inspector = new ImageInspector({ ...options, store, images, unpack: unpacker(options) });
+    this.inspector = inspector;
     const handler = new ImageHandler({ store, uploads, projects: this.projects, inspector, images, nodes, room });
     this.handlers = [
       { prefix: IMAGES_PATH, handle: handler.handle.bind(handler) },
       { prefix: PROJECT_IMAGES_PATH, handle: handler.handleProject.bind(handler) },
     ];
+  }
+
+  /** Gets and unpacks an image as for a pod without pull secrets, which this node may not read yet. */
+  unpack(namespace: string, image: string): Promise<NodeInspection> {
+    return this.inspector.inspect(namespace, { image, policy: "IfNotPresent", secrets: [], unpack: true });
   }
 
   start(): void {

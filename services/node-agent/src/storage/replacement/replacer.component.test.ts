@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { HOSTNAME_LABEL, type Node, ORPHANED_FOLDERS, type PersistentVolume } from "@trireme/api";
+import { HAND_OVER, HOSTNAME_LABEL, type Node, ORPHANED_FOLDERS, type PersistentVolume } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
@@ -55,6 +55,77 @@ it("retries a long transfer after an outage, although its first attempt was forb
   };
   move(["shop"], save, clock);
   await expect.poll(() => attempts).toBe(3);
+});
+
+/** Starts the phase `Preparing` of one volume for each image, in a namespace of that name. */
+function prepare(images: string[], unpackImage: (namespace: string) => Promise<unknown>, from: object | undefined) {
+  const root = mkdtempSync(`${tmpdir()}/trireme-replacer-`);
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const volumes = images.map((image): PersistentVolume => {
+    mkdirSync(`${root}/_set-aside/${image}/r/draft`, { recursive: true });
+    const request = { id: "r", source: "move", phase: "Preparing", from: "n1", node: "n2", images: [image] } as const;
+    return {
+      metadata: { name: image, labels: { [HOSTNAME_LABEL]: "n1" } },
+      status: { data: { operation: { ...request, volumes: [image], since: 0, revision: 0 } } },
+      spec: { local: { path: `${root}/${image}` }, nodeAffinity: {}, claimRef: { namespace: image, name: image } },
+    };
+  });
+  const clock = new ManualClock();
+  const reports: string[] = [];
+  let checks = 0;
+  const patch = (name: string, body: object) =>
+    reports.push(JSON.stringify(body).includes('"hasFailed":true') ? "failed" : name);
+  const replacer = new Replacer({
+    node: "n2",
+    localPathRoot: root,
+    informer: {
+      list: () => volumes,
+      get: (_: string, name: string) => volumes.find(({ metadata }) => metadata.name === name),
+      onChange: (listener: (change: object) => void) => volumes.forEach((object) => listener({ object })),
+    },
+    unpackImage,
+    nodeOf() {
+      checks += 1;
+      return from;
+    },
+    isSaving: () => false,
+    client: { resource: () => ({ patch }) },
+    clock,
+    log: silentLogger,
+  } as unknown as ReplacerOptions);
+  replacer.start();
+  onTestFinished(() => replacer.stop());
+  return { clock, reports, checks: () => checks };
+}
+
+const never = (): Promise<never> => new Promise(() => undefined);
+
+it("reports a prepared folder only once the images are unpacked, and holds up no other namespace", async () => {
+  const unpacked = Promise.withResolvers<unknown>();
+  const unpack = async (name: string) => (name === "broken" ? Promise.reject(new Error("no room")) : unpacked.promise);
+  const { checks, reports } = prepare(["a", "b", "c", "broken"], unpack, { metadata: {} });
+  await expect.poll(checks).toBe(4);
+  await expect.poll(() => reports).toEqual(["broken"]);
+  unpacked.resolve({ status: "found" });
+  await expect.poll(() => reports.toSorted()).toEqual(["a", "b", "broken", "c"]);
+});
+
+it.each([
+  ["a move", {}, 300_000],
+  ["a hand-over", { [HAND_OVER]: "Moving" }, 20_000],
+])("limits the wait of %s for an image that hangs", async (_, annotations, limitMs) => {
+  const { checks, clock, reports } = prepare(["a"], never, { metadata: { annotations } });
+  await expect.poll(checks).toBe(1);
+  clock.advance(limitMs - 1000);
+  await expect.poll(checks).toBe(2);
+  expect(reports).toEqual([]);
+  clock.advance(1000);
+  await expect.poll(() => reports).toEqual(["a"]);
+});
+
+it("does not wait for the images of a lost node's pods", async () => {
+  const { reports } = prepare(["a"], never, undefined);
+  await expect.poll(() => reports).toEqual(["a"]);
 });
 
 it("reports the folder of a volume that has vanished, and not one that its deleted volume has retained", async () => {

@@ -23,6 +23,7 @@ import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";
 import { reportFolders } from "./folder-report.ts";
+import { ImagePreparation, type ImagePreparationOptions } from "./image-preparation.ts";
 import { expire, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { entriesOf, find } from "./workspace.ts";
@@ -37,7 +38,7 @@ const HOLDER_RETRY_MS = 3000;
 const MAX_TRANSFERS = { total: 3, perGroup: 2 };
 const MAX_MESSAGE = 1000;
 
-export interface ReplacerOptions extends PhaseOptions {
+export interface ReplacerOptions extends PhaseOptions, ImagePreparationOptions {
   /** Returns the project in whose shares a namespace counts. */
   readonly projectOf?: (namespace: string) => string;
   /** Runs a job whose programs count for the project of a namespace. */
@@ -78,6 +79,7 @@ export class Replacer {
   /** The last state of deleted volumes, until their folders are settled. */
   private readonly deleted = new Map<string, PersistentVolume>();
   private readonly transfers: Shares;
+  private readonly images: ImagePreparation;
   private unsubscribe: (() => void) | undefined;
   private cancel: (() => void) | undefined;
   private stopped = false;
@@ -85,6 +87,7 @@ export class Replacer {
   constructor(options: ReplacerOptions) {
     this.options = options;
     this.transfers = new Shares({ ...MAX_TRANSFERS, groupOf: options.projectOf });
+    this.images = new ImagePreparation(options);
   }
 
   start(): void {
@@ -122,6 +125,7 @@ export class Replacer {
     const key = keyOf(replacement);
     const job = this.jobs.get(name);
     if (job !== undefined && job.key !== key) job.abort.abort();
+    if (replacement === undefined) this.images.drop(name);
     if (this.stopped || replacement === undefined || actingNode(volume!) !== node) return;
     const members = replacement.volumes
       .flatMap((one) => (this.jobs.has(one) ? [] : (informer.get("", one) ?? [])))
@@ -157,6 +161,7 @@ export class Replacer {
     // By the kind of error, so that an early Forbidden does not use up the time for a later outage.
     const failedAt = new Map<string, number>();
     const namespace = members[0]?.spec.claimRef?.namespace ?? "";
+    if (phase === "Checking" || phase === "Preparing") this.images.start(namespace, replacement);
     const run = (): ReturnType<Phase["run"]> => {
       signal.throwIfAborted();
       return runFor(namespace, () => new Phase(this.options, replacement, members, signal).run());
@@ -164,6 +169,8 @@ export class Replacer {
     for (;;) {
       try {
         const result = await (isTransfer(phase) ? this.transfers.run(namespace, run, signal) : run());
+        // The pods stop after this phase. The wait takes no place among the transfers, which other tenants need.
+        if (phase === "Preparing") await this.images.wait(replacement, signal);
         log.info("replacement phase completed", { volume: volumes[0], id, phase });
         return { ...result, id, phase };
       } catch (thrown) {

@@ -98,6 +98,7 @@ export const Replacement = message("Replacement", {
   ifEmpty: bool(13),
   isFailover: bool(14),
   isFromCopies: bool(15),
+  images: list(16, "string"),
 });
 export interface Replacement extends Infer<typeof Replacement> {}
 
