@@ -6,7 +6,8 @@ import type { Browser } from "../../browser.ts";
 const PASSWORD = "correct-horse-battery";
 const INSTALL_MS = 300_000;
 const API = "/api.php?format=json";
-const UPLOAD_SETTINGS = "$wgEnableUploads = true;\n$wgFileExtensions[] = 'txt';\n";
+/** The installer keeps sessions in APCu, so each new container would log the visitor out, also under Docker. */
+const SETTINGS = "$wgEnableUploads = true;\n$wgFileExtensions[] = 'txt';\n$wgSessionCacheType = CACHE_DB;\n";
 
 async function query(browser: Browser, parameters: string): Promise<Any> {
   return JSON.parse(await browser.request(`${API}&action=query&${parameters}`)).query;
@@ -29,7 +30,7 @@ export const application: Application = {
       --dbserver database --dbname wiki --dbuser wiki --dbpass wiki-password \\
       --server ${browser.origin} --scriptpath '' --pass ${PASSWORD} Wiki Alice`);
     await shell.ok("docker compose cp mediawiki:/tmp/LocalSettings.php .");
-    await shell.ok("cat >>LocalSettings.php", { input: UPLOAD_SETTINGS });
+    await shell.ok("cat >>LocalSettings.php", { input: SETTINGS });
     await shell.ok("docker compose up --detach --quiet-pull");
     await within(INSTALL_MS, "the main page", () => browser.request("/"));
   },
