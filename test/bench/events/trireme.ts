@@ -50,6 +50,8 @@ function untilProtected(): Promise<void> {
 
 async function moveUploads(machine: string): Promise<void> {
   if ((await uploadsMachine()) === machine) return;
+  // Unlike a hand-over, the move of a user passes through a backup repository.
+  await triOk("backup", "enable", "--schedule=none");
   await triOk("volume", "move", "uploads", "--to", machine, "-p", "blog");
   await untilProtected();
 }
