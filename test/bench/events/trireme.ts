@@ -73,7 +73,7 @@ async function measureMove(measure: Measure): Promise<void> {
   await measure("move", `http://127.0.0.1:${COMPOSE_PORT}`, async () => {
     console.error(await apply([...COMPOSE_FILES, "--yes"], docker.env));
   });
-  await triOk("down", "-p", "blog", "--volumes");
+  await triOk("down", ...COMPOSE_FILES, "--volumes");
 }
 
 async function measureEvents(events: readonly Event[], measure: Measure): Promise<void> {
