@@ -7,7 +7,7 @@ import type { Duplex, Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { type Header, pack } from "tar-stream";
 import { cliError } from "../../shared/errors/problem.ts";
-import { extractTar } from "../../shared/tar.ts";
+import { extractTar, namesOf } from "../../shared/tar.ts";
 
 /** Excludes the set-user-ID, set-group-ID and sticky bits. */
 const PERMISSIONS = 0o777;
@@ -51,8 +51,9 @@ export async function unpackArchive(
   input.on("error", (error) => entries.destroy(error)).pipe(entries);
   const written = new Set<string>();
   for await (const entry of entries as AsyncIterable<Entry>) {
-    const { type, mode, linkname } = entry.header;
-    const parts = partsBelow(name, entry.header.name);
+    const { type, mode } = entry.header;
+    const { name: entryName, linkname } = namesOf(entry.header);
+    const parts = partsBelow(name, entryName);
     const path = join(destination, ...parts);
     const original = type === "link" ? join(destination, ...partsBelow(name, linkname)) : "";
     for (const depth of parts.keys()) ensureFolder(join(destination, ...parts.slice(0, depth)), PERMISSIONS);
@@ -61,7 +62,7 @@ export async function unpackArchive(
       await receiveFile(path, type === "file" ? entry : createReadStream(original), mode);
       written.add(path);
     } else {
-      const what = `${type} ${join(entry.header.name)}${linkname ? ` -> ${linkname}` : ""}`;
+      const what = `${type} ${join(entryName)}${linkname ? ` -> ${linkname}` : ""}`;
       if (parts.length === 0)
         throw cliError("copy-failed", `${what} is not a regular file or folder`, {
           fix: "add -L to copy the target of a link",

@@ -157,7 +157,7 @@ it.concurrent("fails if a file changes during the last pass, or the first has le
 
 it("rejects a name that is not UTF-8 in the first pass, since two of them could become one", async () => {
   const { finish, first, send } = prepare(String.raw`echo 1 >"$(printf 'caf\351')"; echo 2 >"$(printf 'caf\350')"`);
-  await expect(send(first).then(finish)).rejects.toThrow("the name of caf\uFFFD is not valid UTF-8");
+  await expect(send(first).then(finish)).rejects.toThrow('the name "caf\uFFFD" is not valid UTF-8');
 });
 
 it("finds a folder that is named after its host in the first pass", async () => {

@@ -3,13 +3,13 @@
  * after the stop and alone determines the result: it sends every entry, and a file whose stamp is still the same as a
  * hard link to its earlier content. DESIGN.md explains why an equal stamp proves equal content.
  */
-import { isUtf8 } from "node:buffer";
 import { randomUUID } from "node:crypto";
 import { constants } from "node:fs";
 import { buffer } from "node:stream/consumers";
 import { IMPORT_STAGING } from "@trireme/contracts";
 import { printable } from "../../kubectl/objects/output.ts";
 import { cliError } from "../../shared/errors/problem.ts";
+import { decodeName } from "../../shared/file-names.ts";
 import type { Source } from "../volumes/endpoints.ts";
 import type { Entries, Entry, Warn } from "../volumes/entries.ts";
 import { AHEAD } from "../volumes/import-scripts.ts";
@@ -121,7 +121,7 @@ export function twoPasses(shell: DockerShell, source: Source, lost: readonly Los
       if (target !== undefined) yield { ...entry, type: "link", target };
       else if (entry.type === "directory" || entry.type === "fifo") yield entry;
       else {
-        if (entry.type === "symlink") yield { ...entry, target: String(await buffer(reader.take(size))) };
+        if (entry.type === "symlink") yield { ...entry, target: decodeName(await buffer(reader.take(size))) };
         else yield { ...entry, size, content: reader.take(size) };
         if (entry.type === "file") paths.set(stamp, entry.path);
         if ((await reader.line()) !== stamp) throw changed(entry.path, source);
@@ -149,18 +149,14 @@ function parse(line: string, warn: Warn): Listed[] {
   const [uid = 0, gid = 0, size = 0, mtime = 0, ctime = 0] = numbers.map(Number);
   const mode = Number.parseInt(hexMode, 16);
   const bytes = Buffer.from(name.slice("./".length), "latin1");
-  const path = bytes.toString();
   if (!/^\.(?:\/(?!\.\.?(?:\/|$))[^/]+)*$/.test(name))
     throw cliError("copy-failed", printable(`Docker has listed a malformed entry: ${line}`));
   const type = TYPES.get(mode & constants.S_IFMT);
   if (type === undefined) {
-    if ((mode & constants.S_IFMT) !== constants.S_IFSOCK) warn(`skipped device ${path}`);
+    if ((mode & constants.S_IFMT) !== constants.S_IFSOCK) warn(`skipped device ${bytes.toString()}`);
     return [];
   }
-  // The file would get another name, which may also be that of a second file.
-  if (!isUtf8(bytes))
-    throw cliError("copy-failed", printable(`the name of ${path} is not valid UTF-8`), { fix: "rename the file" });
-  const entry = { path, type, mode: mode & 0o7777, uid, gid, mtime: new Date(mtime * 1000) };
+  const entry = { path: decodeName(bytes), type, mode: mode & 0o7777, uid, gid, mtime: new Date(mtime * 1000) };
   return [{ name, stamp, device, size, ctime, entry }];
 }
 

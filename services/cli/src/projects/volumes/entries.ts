@@ -5,7 +5,7 @@ import { createGunzip } from "node:zlib";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { type Header, pack } from "tar-stream";
 import { cliError } from "../../shared/errors/problem.ts";
-import { extractTar } from "../../shared/tar.ts";
+import { extractTar, namesOf } from "../../shared/tar.ts";
 
 export interface Entry {
   /** Relative to the root folder, whose path is "". Has no "." or ".." components. */
@@ -86,7 +86,7 @@ export async function* encode(entries: Entries, root = "."): AsyncGenerator<Buff
 
 /**
  * Decodes an untrusted tar archive, which may be compressed with gzip. Throws if it is truncated, or if an entry is
- * outside of the folder `root`. `place` names the archive in errors.
+ * outside of the folder `root` or has a name that is not UTF-8. `place` names the archive in errors.
  */
 export async function* decode(input: AsyncIterable<Buffer>, place: string, warn: Warn, root = "."): Entries {
   const invalid = (reason: string, cause?: unknown): Error =>
@@ -123,7 +123,8 @@ export async function* decode(input: AsyncIterable<Buffer>, place: string, warn:
   source.on("error", (error) => items.destroy(error)).pipe(items);
   try {
     for await (const item of items as AsyncIterable<Readable & { header: Header & { byteOffset: number } }>) {
-      const { name, type, mode, mtime, size, linkname, byteOffset } = item.header;
+      const { type, mode, mtime, size, byteOffset } = item.header;
+      const { name, linkname } = namesOf(item.header);
       const pax = (item.header.pax ?? {}) as Record<string, string | undefined>;
       const uid = Number(pax["uid"] ?? item.header.uid);
       const gid = Number(pax["gid"] ?? item.header.gid);
@@ -135,7 +136,7 @@ export async function* decode(input: AsyncIterable<Buffer>, place: string, warn:
         throw invalid(`${JSON.stringify(name)} is a sparse file or has an unknown type`);
       if (type === "file" || type === "contiguous-file")
         yield { ...entry, type: "file", size, content: contentOf(item) };
-      else if (type === "link") yield { ...entry, type, target: pathOf(linkname ?? "") };
+      else if (type === "link") yield { ...entry, type, target: pathOf(linkname) };
       else if (type === "symlink" && linkname) yield { ...entry, type, target: linkname };
       else if (type === "directory" || type === "fifo") yield { ...entry, type };
       else warn(`skipped ${type} ${entry.path}`);

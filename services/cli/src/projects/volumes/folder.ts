@@ -6,6 +6,7 @@ import { basename, dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { TriremeError } from "@trireme/base";
 import { cliError } from "../../shared/errors/problem.ts";
+import { decodeName } from "../../shared/file-names.ts";
 import { confinedFiles, openResolved } from "../../shared/project-files.ts";
 import type { Entries, Entry, Warn } from "./entries.ts";
 
@@ -65,11 +66,14 @@ function* walk(root: string, real: string, warn: Warn): Generator<Entry> {
         try {
           yield { ...entry, type: "directory" };
           const opened = process.platform === "linux" ? `/proc/self/fd/${fd}` : file;
-          for (const name of fs.readdirSync(opened).toSorted()) yield* visit(join(path, name), join(opened, name));
+          const prefix = Buffer.from(`${file}/`);
+          const paths = fs.readdirSync(opened, "buffer").map((name) => decodeName(Buffer.concat([prefix, name])));
+          for (const name of paths.map((one) => basename(one)).toSorted())
+            yield* visit(join(path, name), join(opened, name));
         } finally {
           fs.closeSync(fd);
         }
-      } else if (stats.isSymbolicLink()) yield { ...entry, type: "symlink", target: fs.readlinkSync(at) };
+      } else if (stats.isSymbolicLink()) yield { ...entry, type: "symlink", target: decodeName(fs.readlinkSync(at, "buffer")) };
       else if (stats.isFIFO()) yield { ...entry, type: "fifo" };
       else if (!stats.isFile()) warn(`skipped ${stats.isSocket() ? "socket" : "device"} ${file}`);
       else if (original !== undefined) yield { ...entry, type: "link", target: original };
@@ -115,8 +119,6 @@ function changed(place: string): Error {
 function unreadable(place: string, cause: unknown): unknown {
   if (cause instanceof TriremeError) return cause;
   const { code } = cause as NodeJS.ErrnoException;
-  if (code === "ENOENT" && place.includes("\uFFFD"))
-    return cliError("copy-failed", `the name of ${place} is not valid UTF-8`, { place, fix: "rename the file" });
   if (code === "ENOENT" || code === "ENOTDIR" || code === "ELOOP") return changed(place);
   if (code !== "EACCES" && code !== "EPERM") return cause;
   const fix =
