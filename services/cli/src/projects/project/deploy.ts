@@ -56,7 +56,7 @@ import { namesOf } from "../volumes/compose-containers.ts";
 import type { DockerContainer } from "../volumes/docker.ts";
 import { type Fill, type FillOptions, fillVolumes, markPending, planFills, withPendingMark } from "./fill.ts";
 import { checkSharedMounts } from "./mounts.ts";
-import { moveIn } from "./move-in.ts";
+import { hasOnlyMovedData, moveIn } from "./move-in.ts";
 import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPorts } from "./ports.ts";
 import { waitForServices } from "./progress/wait.ts";
@@ -277,7 +277,7 @@ async function prepareRelease(
     ...specOf(plan, randomUUID()),
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
     onFailure: options.rollback === false ? "Keep" : "RollBack",
-    ...(options.backup === false && { skipBackup: true }),
+    ...((options.backup === false || (old.length > 0 && hasOnlyMovedData(changes, postponed))) && { skipBackup: true }),
     readOnlyFolders,
     restartServices,
     ...(old.length > 0 && { workingSites: await workingSites(plan.version.objects, old, options.progress) }),

@@ -48,6 +48,19 @@ const SHARED_FILES =
   "Docker would write the same files as the cluster, which corrupts a database. " +
   "To return to Docker, `tri volume export --all` must succeed first";
 
+/**
+ * Whether each volume is new, or gets the data that the stopped containers keep. The release of a move then needs no
+ * backup, which would prolong its downtime. Pure.
+ */
+export function hasOnlyMovedData(changes: readonly Change[], fills: readonly Fill[]): boolean {
+  return changes.every(
+    ({ manifest: { object, resource }, result }) =>
+      resource.kind !== "PersistentVolumeClaim" ||
+      result === "created" ||
+      fills.some(({ claim }) => claim.name === object.metadata.name),
+  );
+}
+
 export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const { changes, fills, plan, progress } = move;
   const { name, objects } = plan.version;

@@ -73,7 +73,8 @@ function* walk(root: string, real: string, warn: Warn): Generator<Entry> {
         } finally {
           fs.closeSync(fd);
         }
-      } else if (stats.isSymbolicLink()) yield { ...entry, type: "symlink", target: decodeName(fs.readlinkSync(at, "buffer")) };
+      } else if (stats.isSymbolicLink())
+        yield { ...entry, type: "symlink", target: decodeName(fs.readlinkSync(at, "buffer")) };
       else if (stats.isFIFO()) yield { ...entry, type: "fifo" };
       else if (!stats.isFile()) warn(`skipped ${stats.isSocket() ? "socket" : "device"} ${file}`);
       else if (original !== undefined) yield { ...entry, type: "link", target: original };
