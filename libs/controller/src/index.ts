@@ -40,7 +40,7 @@ export type { Change, Informer } from "./informer-types.ts";
 export { createInformer } from "./informer.ts";
 export { revisionOf } from "./object-store.ts";
 export type { ServerSwitch } from "@trireme/client";
-export { ServerDirectory, filterServers } from "./server-directory.ts";
+export { type Server, ServerDirectory, filterServers } from "./server-directory.ts";
 export { type ComponentClients, componentFlags, openComponentClients, runComponent } from "./component-clients.ts";
 export { Leadership } from "./leadership.ts";
 export { type CachedResource, waitForFreshCaches } from "./fresh-caches.ts";

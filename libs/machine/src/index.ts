@@ -199,4 +199,4 @@ export { storeChannel } from "./join/store-channel.ts";
 export type { RestoreBase } from "./unchanged-files.ts";
 export type { Reachability, Watched } from "./liveness/failure-detector.ts";
 export { isKernelSilent } from "./liveness/kernel-probe.ts";
-export { watchMachines } from "./liveness/watch-machines.ts";
+export { MachineWatch, type MachineWatchOptions } from "./liveness/machine-watch.ts";

@@ -15,6 +15,7 @@ import {
 import { type Clock, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
 import { ELECTION_NAMESPACE, clockReadingOf, electionLeaseName } from "@trireme/controller";
+import { MachineWatch } from "@trireme/machine";
 import { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
 import { CONNECTION_BOUNDS, ClientFilter, LiveIdentity, clientAuthoritiesOf, sharedFolderOf } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
@@ -433,7 +434,17 @@ function createTasks(
           startable(() => usage.subscribe(bus, registry)),
           new Relay({ pipeline, cache, bus, clock, log, metrics: registry, name, resources: RELAYED }),
         ]),
-    ...(deps.hasMonitors ? [new DeadMachines({ pipeline, cache, address: config.address, clock, log })] : []),
+    ...(deps.hasMonitors
+      ? [
+          new DeadMachines({
+            pipeline,
+            cache,
+            createWatch: (onRound) => new MachineWatch({ address: config.address, onRound, clock, log }),
+            clock,
+            log,
+          }),
+        ]
+      : []),
     new ServerList({ pipeline, cache, reads, clock, log, name, restPort, onRemoved }),
   ];
 }

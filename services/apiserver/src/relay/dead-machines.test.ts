@@ -1,14 +1,12 @@
 import { HOST_LABEL, type KubeObject, LEASES, type Lease, NODES, type Node, findCondition } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { NODE_SHUTTING_DOWN, isNodeDead, outageOf } from "@trireme/contracts";
-import { type Reachability, watchMachines } from "@trireme/machine";
+import type { MachineWatchOptions, Reachability } from "@trireme/machine";
 import { hostRecordName } from "@trireme/pki";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, expect, it } from "vitest";
 import { startPipeline } from "../../testing/fixture.ts";
 import { DeadMachines, recordDeath, watchedHosts } from "./dead-machines.ts";
-
-vi.mock("@trireme/machine", async (original) => ({ ...(await original<object>()), watchMachines: vi.fn() }));
 
 it.each([
   ["sssnn", "012"],
@@ -82,8 +80,12 @@ it("records each silence of a machine once, and no broken link", async () => {
   const { cache, pipeline } = api;
   const recorded: unknown[] = [];
   const log = { ...silentLogger, info: (_: string, keys?: object) => void recorded.push(keys) };
-  new DeadMachines({ cache, pipeline, address: "10.0.0.0", clock: new ManualClock(), log }).start();
-  const { onRound } = vi.mocked(watchMachines).mock.lastCall![0];
+  let onRound!: MachineWatchOptions["onRound"];
+  const createWatch = (listener: typeof onRound) => {
+    onRound = listener;
+    return { update() {}, stop() {} };
+  };
+  new DeadMachines({ cache, pipeline, createWatch, clock: new ManualClock(), log }).start();
   const findings = new Map<string, Reachability>([
     ["10.0.0.1", { type: "dead" }],
     ["10.0.0.2", { type: "linkBroken", via: "10.0.0.1" }],

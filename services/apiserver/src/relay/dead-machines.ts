@@ -3,7 +3,7 @@ import { LEASES, type Lease, NODES, type Node, type Resource } from "@trireme/ap
 import { type Clock, hasCode } from "@trireme/base";
 import { deathPatch } from "@trireme/contracts";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
-import { type Reachability, type Watched, watchMachines } from "@trireme/machine";
+import type { MachineWatch, MachineWatchOptions, Reachability, Watched } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { type HostRecord, cachedHosts, subscribeHosts } from "../auth/node/host-records.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
@@ -45,11 +45,12 @@ export async function recordDeath(
   );
 }
 
+type Watch = Pick<MachineWatch, "update" | "stop">;
+
 export interface DeadMachinesOptions {
   readonly pipeline: RequestPipeline;
   readonly cache: WatchCache;
-  /** The address of this server. */
-  readonly address: string;
+  readonly createWatch: (onRound: MachineWatchOptions["onRound"]) => Watch;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -57,15 +58,14 @@ export interface DeadMachinesOptions {
 /** Watches the other machines. Runs on every server, since the dead one may have been the leader. */
 export class DeadMachines {
   private readonly options: DeadMachinesOptions;
+  private readonly watch: Watch;
   private hosts: readonly HostRecord[] = [];
-  private watched = watchedHosts([]);
   /** The addresses whose present silence is recorded, or is being recorded. */
   private readonly recorded = new Set<string>();
-  private stopWatching: (() => void) | undefined;
-  private stopped = false;
 
   constructor(options: DeadMachinesOptions) {
     this.options = options;
+    this.watch = options.createWatch((findings) => this.follow(findings));
   }
 
   start(): void {
@@ -74,18 +74,12 @@ export class DeadMachines {
   }
 
   stop(): void {
-    this.stopped = true;
-    this.stopWatching?.();
-    this.stopWatching = undefined;
+    this.watch.stop();
   }
 
   private update(): void {
-    const { address, cache, clock, log } = this.options;
-    this.hosts = cachedHosts(cache);
-    this.watched = watchedHosts(this.hosts);
-    if (this.stopped || this.watched.witnesses.length < MIN_WITNESSES) return;
-    const onRound = this.follow.bind(this);
-    this.stopWatching ??= watchMachines({ address, watched: () => this.watched, onRound, clock, log });
+    this.hosts = cachedHosts(this.options.cache);
+    this.watch.update(watchedHosts(this.hosts));
   }
 
   private follow(findings: ReadonlyMap<string, Reachability>): void {

@@ -1,18 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Node, internalIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { type Reachability, type Watched, watchMachines } from "@trireme/machine";
+import type { Server } from "@trireme/controller";
+import { MachineWatch, type Reachability, type Watched } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 
 /** Any link has a witness besides its two ends, also while two witnesses are down. */
 const WITNESSES = 5;
-/** A detour needs a third node. */
-const MIN_NODES = 3;
-
-interface Server {
-  readonly name: string;
-  readonly address: string;
-}
 
 /**
  * Returns the nodes in an order that all of them share, so that both ends of a link choose the same detour. The third
@@ -42,27 +36,22 @@ export class Detours {
   /** The address of the third node, by the address of the node behind the broken link. */
   current: ReadonlyMap<string, string> = new Map();
   private readonly options: DetoursOptions;
-  private watched: Watched = { machines: [], witnesses: [] };
-  private stopWatching: (() => void) | undefined;
-  private stopped = false;
+  private readonly watch: MachineWatch;
 
   constructor(options: DetoursOptions) {
+    const { address, clock, log } = options;
     this.options = options;
+    this.watch = new MachineWatch({ address, onRound: (findings) => this.follow(findings), clock, log });
   }
 
   /** Must be called at the start, and whenever a node or a setting has changed. */
   update(): void {
-    const { address, clock, isEncrypted, log, nodes, servers } = this.options;
-    this.watched = watchedNodes(nodes.list(), isEncrypted() ? servers() : undefined);
-    if (this.stopped || this.watched.machines.length < MIN_NODES) return;
-    const onRound = this.follow.bind(this);
-    this.stopWatching ??= watchMachines({ address, watched: () => this.watched, onRound, clock, log });
+    const { isEncrypted, nodes, servers } = this.options;
+    this.watch.update(watchedNodes(nodes.list(), isEncrypted() ? servers() : undefined));
   }
 
   stop(): void {
-    this.stopped = true;
-    this.stopWatching?.();
-    this.stopWatching = undefined;
+    this.watch.stop();
   }
 
   private follow(findings: ReadonlyMap<string, Reachability>): void {
