@@ -53,7 +53,7 @@ it("names the writes that a failover has left behind, until their folder is dele
   const lost = { from: START, to: START + 120_000 };
   const moved = volume({}, {}, "node2");
   moved.status!.data!.ended = [{ epoch: 0, home: "node1", outcome: "Abandoned", at: START + 30_000, lost }];
-  const reason = expect.stringContaining(`from ${at(0)} to ${at(120)} is only on node1`);
+  const reason = expect.stringContaining(`node1 wrote from ${at(0)} to ${at(120)} at the latest is only on node1`);
   expect(alertsOf(moved, { nodes: LOST }, 0)).toMatchObject([{ type: "WritesSetAside", reason }]);
   const [, back] = node("node1");
   const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.SET_ASIDE]: `other/x,pv/${x.permanentId(lost)}` };

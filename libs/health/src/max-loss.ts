@@ -98,7 +98,7 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
     reason:
       from === 0
         ? `${node} reports another version of it from before ${formatTime(to)}, which is ${place}`
-        : `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
+        : `what ${node} wrote from ${formatTime(from)} to ${formatTime(to)} at the latest is only on ${node}, ${place}`,
     fix,
     delayMs: 0,
   });

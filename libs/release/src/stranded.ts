@@ -134,7 +134,8 @@ function cordonProblem(workload: KubeObject, { cordonedClaims, pods }: Running):
   if (!podsOf(workload, pods).some(isPodReady)) return [];
   const { name } = workload.metadata;
   const message = `a new pod of ${name} would not start: its volume is on node ${node}, which is cordoned`;
-  return [problem(workload, message, `run \`tri node uncordon ${node}\`, or leave ${name} as it is`)];
+  const fix = `if a drain is moving the volume, wait for its end; otherwise run \`tri node uncordon ${node}\``;
+  return [problem(workload, message, `${fix}, or leave ${name} as it is`)];
 }
 
 const isRecreated = ({ before, result }: Planned): boolean =>

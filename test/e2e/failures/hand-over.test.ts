@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { EXCLUDED_FROM_LOAD_BALANCERS, type Node, type Pod, internalIpv4, isPodReady } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { BUSYBOX_IMAGE, holderConditionOf, isMember, isPrimary } from "@trireme/contracts";
+import { BUSYBOX_IMAGE, holderConditionOf, isHandingOver, isMember, isPrimary } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, kubectlPath, ownCluster } from "../cluster.ts";
 import { buildPostgresImages } from "../postgres/build.ts";
@@ -158,6 +158,19 @@ it("reboots all machines in turn", TIMEOUT, async () => {
   const before = await members();
   await underVisits(async () => expect(await tri("cluster reboot")).toContain(`rebooted ${MACHINES.join(", ")};`));
   expect((await members()).filter((uid) => before.includes(uid))).toEqual([]);
+});
+
+it("ends a drain whose machine is uncordoned, and says so", TIMEOUT, async () => {
+  const machine = (await list<Pod>("pods -n shop -l app.kubernetes.io/name=web")).find(isPodReady)!.spec.nodeName!;
+  await underVisits(async () => {
+    const drained = tri(`node drain ${machine}`).catch(String);
+    await within(WAIT_MS, "the hand-over begins", async () => {
+      expect((await list<Node>("nodes")).some(isHandingOver)).toBe(true);
+    });
+    await tri(`node uncordon ${machine}`);
+    expect(await drained).toContain(`node ${machine} was uncordoned`);
+    await isWhole();
+  });
 });
 
 it("asks before a reboot that stops a service", TIMEOUT, async () => {

@@ -76,7 +76,7 @@ it("drains the machine of a service's only replica", TIMEOUT, async () => {
   await withoutFailure(PORTS.api, async () => {
     const output = await tri(`node drain ${node}`);
     expect(output).toMatch(/^pod\/api-\S+ handed over$/m);
-    expect(output).not.toContain("DOWN FOR");
+    expect(output).not.toContain("NONE READY FOR");
   });
   expect(await nodesOf("api")).toEqual([expect.not.stringContaining(node!)]);
 });

@@ -187,6 +187,7 @@ const TABLE: { readonly [N in StateName]: (state: NamedState<N>) => Meaning } = 
     ...starting(`No response at ${url} from port ${port}`),
     composeFix:
       "make the program listen on this port of 0.0.0.0, or correct the port; if it only needs more time, raise healthcheck.start_period.\n" +
+      "If it listens already, `tri logs` may show why it does not respond.\n" +
       "If the port no longer serves HTTP, set `x-trireme: {site_check: none}`",
   }),
 

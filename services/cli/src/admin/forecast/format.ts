@@ -34,7 +34,7 @@ export function formatForecast({
     ),
     table(
       "Availability",
-      ["NAMESPACE", "WORKLOAD", "FEWEST READY", "DEGRADED FOR", "DOWN FOR"],
+      ["NAMESPACE", "WORKLOAD", "FEWEST READY", "DEGRADED FOR", "NONE READY FOR"],
       unavailable.map((one) => [
         one.namespace,
         one.workload,

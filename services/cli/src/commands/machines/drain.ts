@@ -150,8 +150,10 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
   if (mayAsk && stopped.length > 0)
     await confirm(`The drain stops ${stopped.join(", ")} until \`tri node uncordon ${nodes.join(" ")}\`.`);
   await cordon(client, nodes, "cordon", options);
-  const state = `the drain stops, and evicted pods start elsewhere; repeat it, or run \`tri node uncordon ${nodes.join(" ")}\``;
-  using _state = announceOnInterrupt(state);
+  using _state = announceOnInterrupt(
+    "a hand-over that has begun continues, and no other pod is evicted; " +
+      `repeat the command, or run \`tri node uncordon ${nodes.join(" ")}\``,
+  );
   const deadline = Date.now() + (options.timeout ?? Infinity);
   for (const node of nodes) {
     const moved: Pod[] = [];
@@ -187,8 +189,8 @@ async function simulate(client: ApiClient, nodes: string[], options: DrainFlags)
 }
 
 /**
- * Returns the pods that have left. Throws if a volume has stayed against the forecast, since the user has not agreed to
- * stop its service.
+ * Returns the pods that have left. Throws if the node is uncordoned meanwhile, or if a volume has stayed against the
+ * forecast, since the user has not agreed to stop its service.
  */
 async function handOverNode(
   context: DrainContext,
@@ -204,6 +206,12 @@ async function handOverNode(
   for (const pod of before.filter(isPrimary)) print(`pod ${keyOf(pod)} is the primary: a standby takes over`);
   print(`node/${node} handing over`);
   await handOver(context, node);
+  if (!(await context.client.resource<Node>(NODES).get(node)).spec?.unschedulable) {
+    throw cliError("conflict", `node ${node} was uncordoned, which has ended its drain`, {
+      place: `node/${node}`,
+      fix: "a volume may still complete its move; `tri volume ls` shows where each one is",
+    });
+  }
   const left = new Set((await podsOfNode()).map(({ metadata }) => metadata.uid));
   const moved = before.filter(({ metadata }) => !left.has(metadata.uid));
   for (const pod of moved) {
