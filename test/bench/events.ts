@@ -54,7 +54,9 @@ function measureOf(system: Line["system"]): Measure {
     const began = performance.now();
     const tallies = await visitor.during(() => cause().then(works));
     const seconds = Math.round((performance.now() - began) / 1000);
-    lines.push({ system, event, load: loadavg()[0]!, seconds, lost: (await visitor.lost()).length, ...tallies });
+    const { articles, uploads } = await visitor.lost();
+    const lost = { upload: uploads.length, article: articles.length };
+    lines.push({ system, event, load: loadavg()[0]!, seconds, lost, ...tallies });
     console.log(format(lines.at(-1)!));
   };
 }

@@ -65,7 +65,7 @@ export class BlogVisitor {
   }
 
   /** Returns the acknowledged articles and uploads that the blog no longer serves. */
-  async lost(): Promise<string[]> {
+  async lost(): Promise<{ readonly articles: string[]; readonly uploads: string[] }> {
     const titles = new Set<string>();
     for (let query = "", more = true; more;) {
       const page = JSON.parse(await this.#send(`/api/articles${query}`));
@@ -73,12 +73,12 @@ export class BlogVisitor {
       query = `?before=${page.articles.at(-1)?.id}`;
       more = page.more;
     }
-    const lost = this.#titles.filter((title) => !titles.has(title)).map((title) => `article ${title}`);
+    const uploads: string[] = [];
     for (const [path, content] of this.#uploads) {
       const served = await this.#send(path).catch(String);
-      if (served !== content) lost.push(`${path}: ${served}`);
+      if (served !== content) uploads.push(`${path}: ${served}`);
     }
-    return lost;
+    return { articles: this.#titles.filter((title) => !titles.has(title)), uploads };
   }
 
   /** Sends a GET, or a POST of `body`, on a new connection. Returns the body of a successful response. */

@@ -26,8 +26,8 @@ export interface Line extends Tallies {
   readonly event: Event;
   readonly load: number;
   readonly seconds: number;
-  /** The acknowledged rows and uploads that the blog lacks afterwards. */
-  readonly lost: number;
+  /** The acknowledged uploads and rows that the blog lacks afterwards. */
+  readonly lost: { readonly upload: number; readonly article: number };
 }
 
 const KINDS = ["page", "upload", "article"] as const;
@@ -45,7 +45,7 @@ function cellsOf(rounds: readonly Line[]): string[] {
   return [
     KINDS.map((kind) => worst((line) => line[kind].failed)).join(" / "),
     `${(Math.ceil(waitMs / 100) / 10).toFixed(1)} s`,
-    String(worst(({ lost }) => lost)),
+    `${worst(({ lost }) => lost.upload)} / ${worst(({ lost }) => lost.article)}`,
   ];
 }
 
@@ -69,7 +69,7 @@ export function renderTable(lines: readonly Line[]): string {
   return `${rows.join("\n")}
 
 Failed requests are pages / uploads / rows, of 4 / 2 / 2 per second. The longest wait is that of a request that has
-succeeded. Lost writes had been acknowledged. ${basis}.
+succeeded. Lost writes are uploads / rows that had been acknowledged. ${basis}.
 
 `;
 }
