@@ -69,6 +69,7 @@ const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
     [
       "shared/errors",
       "shared/colour.ts",
+      "shared/file-names.ts",
       "shared/interrupt.ts",
       "shared/progress.ts",
       "shared/project-files.ts",

@@ -11,6 +11,8 @@ import {
 
 /** Most clients and load balancers time out after 30 to 60 s. */
 export const MAX_WAIT_SECONDS = 30;
+/** At a published port, a visitor's TCP may repeat its SYN after 15 s, and next only after 31 s. */
+export const MAX_PORT_WAIT_SECONDS = 15;
 
 /** The state of a Service's wait, which each of its EndpointSlices records. */
 export interface Wait {

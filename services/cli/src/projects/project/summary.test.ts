@@ -78,6 +78,13 @@ it.each([
   ["ports: ['80:80']", [], "restarts; visitors wait up to 30 s"],
   ["expose: [80]", ["4", "7"], "restarts; visitors wait up to 30 s, last time 7 s"],
   ["expose: [80]", ["31"], "restarts, with downtime: last time, it took longer than the 30 s that visitors wait"],
+  ["expose: [80]", ["22"], "restarts; visitors wait up to 30 s, last time 22 s"],
+  ["ports: ['80:80']", ["15"], "restarts; visitors wait up to 30 s, last time 15 s"],
+  [
+    "ports: ['80:80']",
+    ["22"],
+    "restarts, with downtime at its published ports: last time, it took 22 s; visitors wait 15 s there, and 30 s at a host name",
+  ],
   ["expose: [53/udp]", [], "restarts, with downtime"],
   ["healthcheck: {test: 'true'}, network_mode: host", [], "restarts, with downtime"],
 ])("says of a service that stops first, with %s and the last waits %j: %s", (keys, waits, sentence) => {

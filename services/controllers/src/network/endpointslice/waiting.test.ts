@@ -1,4 +1,13 @@
-import type { Deployment, EndpointSlice, Node, Pod, PodCondition, Service } from "@trireme/api";
+import {
+  type Deployment,
+  type EndpointSlice,
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type PodCondition,
+  type Service,
+} from "@trireme/api";
 import {
   PORTS_CLOSED,
   PRIMARY_LABELS,
@@ -45,24 +54,39 @@ const STARTING = pod(2, []);
 const NEW = pod(2, READY);
 const WAITS = { since: START };
 
+/** Returns a volume on node-1. */
+const folder = (operation?: object) =>
+  ({
+    metadata: { name: "data", labels: { [HOSTNAME_LABEL]: "node-1" } },
+    spec: { local: {}, nodeAffinity: {} },
+    status: { data: { operation } },
+  }) as unknown as PersistentVolume;
+
 interface Moment {
   readonly pods: readonly Pod[];
   readonly second?: number;
   readonly workloads?: readonly Deployment[];
   readonly lost?: string;
   readonly leader?: string;
+  readonly cordoned?: string;
+  /** The volume of all pods. */
+  readonly volume?: PersistentVolume;
 }
 
 /** Writes the slices at each moment, and returns the wait that they record at the end. */
 function waitAfter(...moments: readonly Moment[]): Wait {
   let slices: EndpointSlice[] = [];
-  for (const { leader = "", lost, pods, second = 0, workloads = [workload()] } of moments) {
-    const conditions = [{ type: "Ready", status: "Unknown" }];
+  for (const { cordoned, leader = "", lost, pods, second = 0, volume, workloads = [workload()] } of moments) {
+    const nodes = [
+      { metadata: { name: lost }, status: { conditions: [{ type: "Ready", status: "Unknown" }] } },
+      { metadata: { name: cordoned }, spec: { unschedulable: true }, status: { conditions: [holds("Ready")] } },
+    ] as Node[];
     const sources = {
       service: SERVICE,
       pods,
       now: START + second * 1000,
-      nodeOf: (name: string) => (name === lost ? ({ metadata: { name }, status: { conditions } } as Node) : undefined),
+      nodeOf: (name: string) => nodes.find(({ metadata }) => metadata.name === name),
+      volumesOf: () => (volume ? [volume] : []),
       lockOf: (name: string) => ({ metadata: { name, annotations: { leader } } }),
     };
     const { groups } = endpointGroups(sources);
@@ -80,6 +104,8 @@ describe("a wait", () => {
     ["is deleted before the next one has started", { pods: [DELETED, STARTING] }],
     ["is deleted before the next one listens", { pods: [DELETED, pod(2, [...READY, holds(PORTS_CLOSED)])] }],
     ["is stopped by its node", { pods: [pod(1, SHUTDOWN)] }],
+    ["is deleted beside its volume", { pods: [DELETED], volume: folder() }],
+    ["moves with its volume", { pods: [DELETED], cordoned: "node-1", volume: folder({ phase: "Stopping" }) }],
     ["is on a lost node", { pods: [pod(1, [])], lost: "node-1" }],
   ])("begins if the last pod %s", (_, moment) => {
     expect(waitAfter({ pods: [OLD] }, moment)).toEqual(WAITS);
@@ -91,6 +117,7 @@ describe("a wait", () => {
     ["the pod crashes", { pods: [pod(1, [], {}, { state: { terminated: { exitCode: 1 } } })] }],
     ["the pod of a busy node still serves", { pods: [OLD], lost: "node-1" }],
     ["the service is stopped", { pods: [DELETED], workloads: [workload(0)] }],
+    ["a drain leaves its volume behind", { pods: [DELETED], cordoned: "node-1", volume: folder() }],
     ["the service is removed", { pods: [DELETED], workloads: [] }],
     ["the pod belongs to a manifest", { pods: [DELETED], workloads: [workload(1, {})] }],
   ])("does not begin if %s", (_, moment) => {

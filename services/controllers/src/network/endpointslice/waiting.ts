@@ -15,7 +15,11 @@ import {
   PORTS_CLOSED,
   PRIMARY_LABELS,
   type Wait,
+  activeReplacementOf,
+  homeOf,
   isComposeService,
+  isMember,
+  isPinned,
   isPrimary,
   isStopped,
   waitOf,
@@ -25,7 +29,7 @@ import type { EndpointSources } from "../pod-endpoints.ts";
 import { isEndedByNode } from "../release-traffic.ts";
 import { type EndpointGroup, selectsLabels } from "../service-pods.ts";
 
-export interface WaitObserved extends Pick<EndpointSources, "nodeOf" | "now" | "pods" | "service"> {
+export interface WaitObserved extends Pick<EndpointSources, "nodeOf" | "now" | "pods" | "service" | "volumesOf"> {
   /** The endpoints that the Service is about to get. */
   readonly groups: readonly EndpointGroup[];
   /** The endpoints that it has. */
@@ -36,7 +40,7 @@ export interface WaitObserved extends Pick<EndpointSources, "nodeOf" | "now" | "
 
 /**
  * Returns the next state. A wait begins when the cluster takes the last endpoints away. It ends once a pod serves, a new
- * pod has crashed, the service is stopped, or after {@link MAX_WAIT_SECONDS}.
+ * pod has crashed, no next pod is expected, or after {@link MAX_WAIT_SECONDS}.
  */
 export function decideWait(observed: WaitObserved): Wait {
   const { groups, now, pods, service, slices } = observed;
@@ -82,8 +86,18 @@ function hasCrashed({ status }: Pod): boolean {
   return (status?.containerStatuses ?? []).some(({ restartCount, state }) => restartCount || state?.terminated);
 }
 
-/** Whether the Service belongs to a compose service that is not stopped. */
-function expectsPod({ service, workloads }: WaitObserved): boolean {
+/** Whether a pod needs a volume that stays on a cordoned node, where no next pod can start. */
+function isStranded({ nodeOf, volumesOf }: WaitObserved, pod: Pod): boolean {
+  // A member has a folder of its own.
+  if (isMember(pod)) return false;
+  const staying = (volumesOf?.(pod) ?? []).filter((volume) => isPinned(volume) && !activeReplacementOf(volume));
+  return staying.some((volume) => nodeOf(homeOf(volume))?.spec?.unschedulable);
+}
+
+/** Whether the Service belongs to a compose service that neither the user nor a drain has stopped. */
+function expectsPod(observed: WaitObserved): boolean {
+  const { pods, service, workloads } = observed;
+  if (pods.length > 0 && pods.every((pod) => isStranded(observed, pod))) return false;
   return workloads().some(
     (one) =>
       isComposeService(one) &&
