@@ -25,8 +25,6 @@ import {
   CONFIG_CHECKSUM,
   DEPENDS_ON,
   MAX_LOSS,
-  MAX_PORT_WAIT_SECONDS,
-  MAX_WAIT_SECONDS,
   NAME_LABEL,
   ON_FAILURE,
   VOLUME_ANNOTATIONS,
@@ -38,14 +36,13 @@ import {
   shownImageName,
   standbyCountOf,
   startsFirst,
-  urlsOf,
-  waitOf,
   withoutMembers,
 } from "@trireme/contracts";
 import { conflicts, keepsOldPods, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
 import { resumePatch, watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
+import { WITH_WAIT, restartWithWait } from "./wait-summary.ts";
 
 /** The planned change of one object. */
 export interface ObjectChange {
@@ -68,7 +65,6 @@ export interface Difference {
 
 const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
 const WITHOUT_DOWNTIME = "restarts, without downtime";
-const WITH_WAIT = `restarts; visitors wait up to ${MAX_WAIT_SECONDS} s`;
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
@@ -310,20 +306,9 @@ function restartOf(old: State, next: State, changes: readonly ObjectChange[]): s
   const advice =
     "; if it is no database, and two pods may share its volumes, `deploy.update_config.order: start-first` avoids that";
   const isNew = results.includes("created");
-  const restart = !isNew && canWait(next.services, pod) ? restartWithWait(old, next) : "restarts, with downtime";
+  const restart =
+    !isNew && canWait(next.services, pod) ? restartWithWait(old.slices, next.services) : "restarts, with downtime";
   return restart + (mustStop ? "" : advice);
-}
-
-/** Returns the sentence of the restart, by the longest last wait at any of the service's names and published ports. */
-function restartWithWait({ slices }: State, { services }: State): string {
-  const last = Math.max(0, ...slices.map((slice) => waitOf([slice]).lastSeconds ?? 0));
-  if (last > MAX_WAIT_SECONDS)
-    return `restarts, with downtime: last time, it took longer than the ${MAX_WAIT_SECONDS} s that visitors wait`;
-  if (last > MAX_PORT_WAIT_SECONDS && services.some((service) => urlsOf(service).length > 0)) {
-    const limits = `visitors wait ${MAX_PORT_WAIT_SECONDS} s there, and ${MAX_WAIT_SECONDS} s at a host name`;
-    return `restarts, with downtime at its published ports: last time, it took ${last} s; ${limits}`;
-  }
-  return last === 0 ? WITH_WAIT : `${WITH_WAIT}, last time ${last} s`;
 }
 
 /** Shows only the part of an image's name that differs. */

@@ -8,7 +8,8 @@ const PAX_NAME = /(?:^|\n)\d+ (?:link)?path=([^]*?)(?=\n\d+ |\n$)/g;
  * headers keep the bytes of names in Latin-1, so a name that may not be ASCII must be read with {@link namesOf}.
  */
 export function extractTar(): Extract {
-  const entries = extract({ filenameEncoding: "latin1" });
+  // The types of tar-stream lack this option.
+  const entries = extract({ filenameEncoding: "latin1" } as object);
   checkPaxNames(entries);
   entries.on("entry", ({ size }) => {
     if (!Number.isSafeInteger(size)) entries.destroy(new Error("a header has an invalid size"));

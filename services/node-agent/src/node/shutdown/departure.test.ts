@@ -1,7 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 import { HAND_OVER, HOSTNAME_LABEL, type Node, type PersistentVolume } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
-import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, handOverPatch } from "@trireme/contracts";
+import { type HandOverPhase, LOCAL_PATH_PROVISIONER, MAX_LOSS, type handOverPatch } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import { Departure, type DepartureOptions } from "./departure.ts";
