@@ -15,7 +15,7 @@ import { type Deployed, planOf } from "./plan.ts";
 import { idOf, selectedObjects } from "./selection.ts";
 import type { ProjectStore } from "./store.ts";
 import { submitRelease } from "./submit.ts";
-import { recordedChanges, summarize } from "./summary.ts";
+import { recordedChanges, summarize } from "./summary/summary.ts";
 import { WEB_CODEC } from "./web-codec.ts";
 
 const stored = (value: string): StoredSecret[] => [{ name: "db-key", data: { DB_KEY: btoa(value) } }];

@@ -32,7 +32,7 @@ export * from "./stop.ts";
 export * from "./store.ts";
 export * from "./stranded.ts";
 export * from "./submit.ts";
-export * from "./summary.ts";
+export * from "./summary/summary.ts";
 export * from "./tasks.ts";
 export * from "./unchanged.ts";
 export * from "./undeclared.ts";

@@ -35,7 +35,7 @@ import { commitOf, dataRollbackCommand, isSameVersion, lastGoodRevision } from "
 import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
-import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
+import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary/summary.ts";
 import { hasNewImage, isTask } from "./tasks.ts";
 import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
 

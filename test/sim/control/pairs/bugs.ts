@@ -1,6 +1,6 @@
 import type { Bug } from "../../bugs.ts";
 
-const SUMMARY = "release/src/summary.ts";
+const SUMMARY = "release/src/summary/summary.ts";
 const FAILURE = "controllers/src/workloads/project/failure.ts";
 const ADVICE = "--to-revision ${good.revision}\\` restores";
 

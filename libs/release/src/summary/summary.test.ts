@@ -3,8 +3,8 @@ import { type KubeObject, MAX_CHANGES, MAX_CHANGE_LENGTH, jsonEqual } from "@tri
 import { BACKUP_EXCLUDED, NAME_LABEL, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { converted, fileOf, objectOf } from "../testing/projects.ts";
-import { WATCH_MANAGER } from "./overrides.ts";
-import { idOf } from "./selection.ts";
+import { WATCH_MANAGER } from "../overrides.ts";
+import { idOf } from "../selection.ts";
 import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
 
 const objectsOf = (keys: string): readonly KubeObject[] =>

@@ -38,11 +38,11 @@ import {
   startsFirst,
   withoutMembers,
 } from "@trireme/contracts";
-import { conflicts, keepsOldPods, usesNode, writtenBy } from "./deletions.ts";
-import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
-import { resumePatch, watchManagersOf } from "./overrides.ts";
-import { desiredState } from "./revisions.ts";
-import { WITH_WAIT, restartWithWait } from "./wait-summary.ts";
+import { conflicts, keepsOldPods, usesNode, writtenBy } from "../deletions.ts";
+import { KEYS, WORKLOAD_KEYS, modeOf } from "../file-terms.ts";
+import { resumePatch, watchManagersOf } from "../overrides.ts";
+import { desiredState } from "../revisions.ts";
+import { WITH_WAIT, restartWithWait } from "./wait.ts";
 
 /** The planned change of one object. */
 export interface ObjectChange {
