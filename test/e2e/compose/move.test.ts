@@ -19,6 +19,9 @@ const FILES = `dd if=/dev/urandom of=large bs=1M count=50; ln large twin; ln -s 
 /** Creates and deletes files, renames their folder, and rewrites files with the same size and mtime. */
 const WRITER = `cd /named; while sleep 0.3; do i=$((i + 1)); echo $i >new-$i; rm -f new-$((i - 3))
   echo 1 >a/$i; touch -d @5 a/$i; mv a b; mv b a; done`;
+/** A server whose stop lasts until a file appears. A move cannot pass that step before the test has seen it. */
+const STOPS_ON_REQUEST =
+  "httpd -p 8080 -h /named; trap 'until [ -e /data/stop ]; do sleep 0.1; done; exit' TERM; sleep 9999 & wait";
 const DESCRIBE = `cd /named; { find . -exec stat -c "%N %f %u %g %Y %h" {} +; find . -type f -exec md5sum {} +; } | sort`;
 let docker: Docker;
 
@@ -40,18 +43,19 @@ function shellIn(folder: string) {
   };
 }
 
-/** Starts a project under Docker. The variable FIRST is a command that precedes the server. */
-async function startSite(name: string, port: number) {
+/** Starts a project under Docker. The variable FIRST, which is `first` under Docker, precedes the server. */
+async function startSite(name: string, port: number, first = "") {
   const sh = shellIn(name);
   const app = {
     image: "only-in-docker",
     command: ["sh", "-c", "${FIRST:-:}; httpd -p 8080 -h /named; trap exit TERM; sleep 9999 & wait"],
     restart: "always",
+    ...(first !== "" && { stop_grace_period: "2m" }),
     ports: [`${port}:8080`],
     volumes: ["named:/named", "/anonymous", "./data:/data", "./state.db:/state.db"],
   };
   writeFileSync(join(HOME, name, "compose.yaml"), JSON.stringify({ services: { app }, volumes: { named: {} } }));
-  await sh("mkdir data; : >state.db; docker compose up -d");
+  await sh(`mkdir data; : >state.db; FIRST="${first}" docker compose up -d`);
   return sh;
 }
 
@@ -140,11 +144,11 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
   });
 
   it("is moved by a second command while the first is suspended, which then leaves it alone", async () => {
-    const sh = await startSite("move-late", PORT + 6);
+    const sh = await startSite("move-late", PORT + 6, STOPS_ON_REQUEST);
     await sh(append("docker compose", "old"));
     await sh(`setsid sh -c 'echo $$ >pid; tri apply $INTO --yes; echo "exit code $?"' >first 2>&1 &
       until tri get pvc -n move-late -o yaml | grep -q 'trireme.dev/move: copying'; do sleep 0.2; done
-      kill -STOP -$(cat pid)`);
+      kill -STOP -$(cat pid); touch data/stop`);
     try {
       await sh(`docker compose stop; tri apply $INTO --yes; ${append("tri", "new")}`);
     } finally {
