@@ -2,7 +2,7 @@
 import { type KubeObject, MAX_CHANGES, MAX_CHANGE_LENGTH, jsonEqual } from "@trireme/api";
 import { BACKUP_EXCLUDED, NAME_LABEL, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { converted, fileOf, objectOf } from "../testing/projects.ts";
+import { converted, fileOf, objectOf } from "../../testing/projects.ts";
 import { WATCH_MANAGER } from "../overrides.ts";
 import { idOf } from "../selection.ts";
 import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
