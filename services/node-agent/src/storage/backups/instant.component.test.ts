@@ -1,7 +1,7 @@
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions } from "../repositories/snapshot-store.ts";
 import { Instant, type InstantOptions } from "./instant.ts";
@@ -14,7 +14,7 @@ function temporary(): string {
 }
 
 /** Captures a single file on a disk without room. `onSave` stands for the time in which restic runs. */
-async function capture(onSave: (path: string, options: SaveOptions) => void): Promise<void> {
+async function capture(onSave: (path: string, options: SaveOptions) => void): Promise<Instant> {
   const path = join(temporary(), "file");
   const descriptor = openSync(path, "w");
   const saved = { id: "", at: 0, places: ["here"], problem: undefined };
@@ -41,6 +41,7 @@ async function capture(onSave: (path: string, options: SaveOptions) => void): Pr
   await instant.add({ metadata: { name: "v" }, spec: {} }, { path, descriptor });
   await instant.prepare(signal);
   while (!(await instant.finish(0, async () => true, signal)));
+  return instant;
 }
 
 it("an upload during which a file has changed is no backup", async () => {
@@ -54,6 +55,12 @@ it("a file that was written during the first upload has another ctime in the sec
     ctimes.add(statSync(path).ctimeMs);
   });
   expect(ctimes.size).toBe(2);
+});
+
+it("begins again if the clock is set back, since later writes would look older than the copy", async () => {
+  const now = vi.spyOn(Date, "now").mockReturnValue(Date.now() + 86_400_000);
+  const { since } = await capture(() => now.mockRestore());
+  expect(since).toBeLessThan(Date.now());
 });
 
 it("a copy is not discarded while it is uploaded", async () => {

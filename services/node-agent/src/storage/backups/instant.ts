@@ -14,6 +14,8 @@ import { unlessStuck } from "../volumes/driver-mounts.ts";
 
 /** Covers timestamps of whole seconds, and the completion of asynchronous writes. */
 const SLACK_MS = 2000;
+/** A larger step of the wall clock to the past would give new writes a ctime before `since`. */
+const MAX_STEP_MS = SLACK_MS / 2;
 /** Two ticks of the slowest kernel clock. */
 const TICK_MS = 20;
 /** A round that takes longer is repeated, since the pause must copy what has changed during the last one. */
@@ -66,6 +68,8 @@ export class Instant {
   private readonly options: InstantOptions;
   private readonly members: Member[] = [];
   private at: number;
+  /** The lead of the wall clock over the monotonic clock when `since` was set. */
+  private clockLeadMs = -Infinity;
   private pauses = 0;
 
   constructor(options: InstantOptions) {
@@ -101,6 +105,10 @@ export class Instant {
         member.result = await this.request(member, { type: "copy", since: this.since }, signal);
     } catch (error) {
       await this.prepareWithoutCopy(error, signal);
+      return false;
+    }
+    if (Date.now() - performance.now() < this.clockLeadMs - MAX_STEP_MS) {
+      await this.prepare(signal);
       return false;
     }
     const { changed } = this;
@@ -188,6 +196,7 @@ export class Instant {
     for (let round = 0, lastMs = Infinity; round < MAX_ROUNDS; round++) {
       const began = Date.now();
       this.since = began - SLACK_MS;
+      this.clockLeadMs = began - performance.now();
       // A write() sets the ctime when it begins. Those that are under way have returned once their process is frozen.
       await this.pause(signal, async () => {});
       for (const member of this.members) {
