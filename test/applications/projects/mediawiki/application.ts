@@ -6,8 +6,16 @@ import type { Browser } from "../../browser.ts";
 const PASSWORD = "correct-horse-battery";
 const INSTALL_MS = 300_000;
 const API = "/api.php?format=json";
-/** The installer keeps sessions in APCu, so each new container would log the visitor out, also under Docker. */
-const SETTINGS = "$wgEnableUploads = true;\n$wgFileExtensions[] = 'txt';\n$wgSessionCacheType = CACHE_DB;\n";
+const SETTINGS = `$wgEnableUploads = true;
+$wgFileExtensions[] = 'txt';
+# The installer keeps sessions in APCu, so each new container would log the visitor out, also under Docker.
+$wgSessionCacheType = CACHE_DB;
+# The default of 3 s ends before the database has moved.
+$wgDBservers = [[
+  'type' => $wgDBtype, 'host' => $wgDBserver, 'dbname' => $wgDBname, 'user' => $wgDBuser, 'password' => $wgDBpassword,
+  'load' => 1, 'connectTimeout' => 30,
+]];
+`;
 
 async function query(browser: Browser, parameters: string): Promise<Any> {
   return JSON.parse(await browser.request(`${API}&action=query&${parameters}`)).query;
