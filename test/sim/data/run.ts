@@ -35,6 +35,8 @@ const OPERATION_MS = 900_000;
 const STOP_EVERY = 7;
 /** The same for a restore after which a machine is lost. */
 const RESTORE_EVERY = 11;
+/** The same for a restore away from a machine that is lost. */
+const STRAND_EVERY = 17;
 /** The same for drains and shutdowns. */
 const HAND_OVER_EVERY = 5;
 const CLEANUP_MS = 6000;
@@ -117,6 +119,7 @@ class Run {
       world.bringBack();
       await settle(world);
     }
+    if (seed % STRAND_EVERY === 0) await this.andReturn(this.complete("the restore elsewhere", this.loseAndRestore()));
     const [kept] = [...world.ledger.stranded, ...world.ledger.remainders];
     if (kept !== undefined) await this.complete("the cleanup", this.cleanUp(kept.machine));
     if (seed % STOP_EVERY === 0) await this.complete("the stop", this.stopAndStart(pick(prng, world.projects)));
@@ -140,6 +143,16 @@ class Run {
     if (project === undefined || (await perform(world, "restore", project, () => {})) === "failed") return true;
     await pollUntil(() => claims.every((claim) => isServed(world, claim)), PATIENT);
     world.lose(world.homeOf(claims[0]!)!, "power");
+    return true;
+  }
+
+  /** Loses the machine of a volume without a copy and restores the volume elsewhere, which few random rounds do. */
+  private async loseAndRestore(): Promise<true> {
+    const { world } = this;
+    const { claims = [], project } = world.services().find(({ service }) => service.protection === "none") ?? {};
+    if (project === undefined) return true;
+    world.lose(world.homeOf(claims[0]!)!, "power");
+    await perform(world, "restore", project, () => {});
     return true;
   }
 
