@@ -84,6 +84,13 @@ describe("the manual", () => {
     expect([readme[0], readme.at(-1)]).toEqual([session[0], session.at(-1)]);
   });
 
+  it("names the exception in each paragraph of the README that says that Trireme updates without downtime", () => {
+    const paragraphs = texts.get("README.md")!.split(/\n\n|\n(?=- )/);
+    const claims = paragraphs.filter((text) => /Trireme[^]*\supdates\s[^.]*without\sdowntime/.test(text));
+    expect(claims).not.toEqual([]);
+    for (const text of claims) expect(text).toMatch(/only\swriter\sof\sa\svolume[^]*stops\sfirst/);
+  });
+
   it("has a current reference; UPDATE=1 rewrites it", async () => {
     for (const [name, text] of Object.entries(await renderReference(files))) {
       const path = `docs/reference/${name}`;
