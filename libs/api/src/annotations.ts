@@ -399,6 +399,8 @@ export const CLUSTER_SAVED = annotation(
   "time",
   UNRECORDED,
 );
+/** On the settings: when the deletion of expired backups last succeeded. */
+export const PRUNED = annotation("backup.trireme.dev/pruned", "ConfigMap", "apiserver", "time", UNRECORDED);
 /** On the settings: why the last deletion of expired backups failed. */
 export const PRUNE_PROBLEM = annotation("backup.trireme.dev/prune-problem", "ConfigMap", "apiserver", "text");
 

@@ -5,7 +5,9 @@ import type {
   Event,
   HorizontalPodAutoscaler,
   KubeObject,
+  Lease,
   Node,
+  NotificationChannel,
   PersistentVolume,
   PersistentVolumeClaim,
   Pod,
@@ -14,7 +16,7 @@ import type {
   ProjectClone,
   ReplicaSet,
 } from "@trireme/api";
-import type { ClusterStatus, MachineStatus } from "@trireme/contracts";
+import type { ClusterStatus, ListedCredential, MachineStatus } from "@trireme/contracts";
 import type { LaterChange } from "./changes/later-changes.ts";
 import type { Grade, Visit } from "./site.ts";
 import type { Timers } from "./timers.ts";
@@ -42,6 +44,13 @@ export interface HealthFacts {
   readonly project?: Project | undefined;
   readonly backups: readonly ProjectBackup[];
   readonly clones: readonly ProjectClone[];
+  readonly channels?: readonly NotificationChannel[];
+  /** The ServiceAccounts of the project's users. */
+  readonly accounts?: readonly KubeObject[];
+  /** The lock of a command that moves the project between Docker and the cluster. */
+  readonly moveLease?: Lease | undefined;
+  /** Why the cluster does not roll back the release that has failed its probation. */
+  readonly rollbackRefusal?: string | undefined;
   readonly autoscalers: readonly HorizontalPodAutoscaler[];
   readonly loads: readonly Load[];
   readonly routes: readonly Route[];
@@ -64,6 +73,8 @@ export interface ClusterFacts {
   readonly disks: ReadonlyMap<string, Disk | undefined>;
   readonly backups?: readonly ProjectBackup[];
   readonly volumes: readonly PersistentVolume[];
+  /** The certificates of people that have been used and are not revoked, including expired ones. */
+  readonly clientCertificates?: readonly ListedCredential[];
 }
 
 /** What the monitors have recently reported about one machine. */

@@ -2,7 +2,6 @@ import { type PersistentVolume, findCondition, formatTime } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import {
   type LostWrites,
-  MAX_LOSS,
   SET_ASIDE_DATA,
   SET_ASIDE_FOLDER,
   conflictCommand,
@@ -24,17 +23,13 @@ import { quoted } from "./text.ts";
 /** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
 const DELAY_MS = { stale: 60_000, stuck: 10_000 };
 
-/** Returns the volumes whose `max_loss` does not hold, and the writes that are not in the folder that counts. */
+/** Returns the writes that are not in the folder that counts. */
 export function maxLossFindings(context: Context): Finding[] {
-  return context.volumes.flatMap((volume) => [
-    ...copyFinding(context, volume),
-    ...conflictFinding(volume),
-    ...lostFindings(context, volume),
-  ]);
+  return context.volumes.flatMap((volume) => [...conflictFinding(volume), ...lostFindings(context, volume)]);
 }
 
-function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
-  if (volume.metadata.annotations?.[MAX_LOSS] === undefined) return [];
+/** Returns the problem of a volume with `max_loss`, if that limit does not hold. */
+export function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
   const claim = volume.spec.claimRef?.name;
   const home = pinnedNodeOf(volume) ?? "";
   const { copy, problem, revision: copyRevision = 0 } = copyRecordOf(volume);

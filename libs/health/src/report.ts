@@ -4,13 +4,13 @@ import {
   type HealthReport,
   type HostCertificate,
   type Probation,
+  type Safeguard,
   formatTime,
 } from "@trireme/api";
 import { COPY_LABEL, ONE_OFF } from "@trireme/contracts";
 import { assessApplication, urgencyOf } from "./application.ts";
-import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
 import { budgetFindings } from "./budget.ts";
-import { certificateFindings, hostCertificates } from "./certificates.ts";
+import { hostCertificates } from "./certificates.ts";
 import { laterChange } from "./changes/later-changes.ts";
 import { withoutHarmlessLoad } from "./evidence.ts";
 import type { Context, Finding, HealthFacts } from "./facts.ts";
@@ -23,6 +23,7 @@ import { type Capacity, assessLoad, withoutRushErrors } from "./overload/assess.
 import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
+import { SAFEGUARDS, decideSafeguards } from "./safeguards/table.ts";
 import { serverFindings } from "./servers.ts";
 import { assessService, settingsFindings } from "./service.ts";
 import { bounded } from "./text.ts";
@@ -43,6 +44,7 @@ export interface Decision {
   readonly applications: ApplicationHealth[];
   readonly alerts: Alert[];
   readonly certificates: HostCertificate[];
+  readonly safeguards: Safeguard[];
   readonly probation: Probation | undefined;
   readonly memory: Memory;
   /** When the report changes even if the facts do not. Infinity if never. */
@@ -62,8 +64,17 @@ const CLEAR_MS_BY_TYPE: Readonly<Record<string, number>> = {
 /** Time constant of the latency's moving average. A lasting slowdown counts as usual after about 15 minutes. */
 const USUAL_MS = 3_600_000;
 
-/** Returns the content of a namespace's report. */
-export function decideReport(facts: HealthFacts, previous: HealthReport | undefined, memory?: Memory): Decision {
+/**
+ * Returns the content of a namespace's report. The next call needs its `alerts`, `applications`, `probation` and
+ * `safeguards` in `previous`, and its `memory`. It is due when a fact changes, or at `wakeAt`. A simulation can leave
+ * a type of safeguard out of `table`.
+ */
+export function decideReport(
+  facts: HealthFacts,
+  previous: HealthReport | undefined,
+  memory?: Memory,
+  table = SAFEGUARDS,
+): Decision {
   const { cluster, now } = facts;
   const timers = new Timers(memory?.timers ?? new Map(), now);
   const isDraining = [...facts.nodes.values()].some(({ spec }) => spec?.unschedulable);
@@ -96,26 +107,26 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   });
   const capacities = new Map(loaded.flatMap((one) => one.capacities));
   const machines = cluster ? machineFindings(context, cluster) : [];
+  const { findings: lapses, safeguards } = decideSafeguards(context, previous?.safeguards ?? [], table);
   const alerts = decideAlerts(context, [
     ...machines,
-    ...(cluster ? [...repositoryFindings(context, cluster), ...serverFindings(context, cluster, machines)] : []),
+    ...(cluster ? serverFindings(context, cluster, machines) : []),
     ...(cluster ? orphanFindings(context) : []),
     ...releaseFindings(context),
     ...(probation?.alert ? [{ ...probation.alert, delayMs: 0 }] : []),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
     ...applications.flatMap(({ workloads }) => workloads.flatMap(settingsFindings)),
-    ...backupFindings(context),
+    ...lapses,
     ...maxLossFindings(context),
     ...secondServerFindings(context),
-    ...verificationFindings(context),
     ...budgetFindings(context),
-    ...certificateFindings(context),
   ]);
   return {
     applications: withinBounds(assessed.map(({ health }) => health)),
     alerts,
     certificates: hostCertificates(facts),
+    safeguards,
     // A report without applications may be deleted.
     probation: applications.length > 0 ? probation : undefined,
     memory: { timers: timers.started, usualMs, traffic, capacities, at: now },

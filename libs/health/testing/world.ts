@@ -114,10 +114,11 @@ export class World {
     this.facts = { ...this.facts, ...change };
     for (let now = this.facts.now; now <= end;) {
       const decision = decideReport({ ...this.facts, now }, this.report, this.memory);
-      const { applications, alerts, probation, memory, wakeAt } = decision;
+      const { applications, alerts, probation, safeguards, memory, wakeAt } = decision;
       for (const { id, cause } of alerts)
         if (!this.report.alerts?.some((one) => one.id === id)) this.begun.push(cause ? `${id}<${cause}` : id);
-      this.report = { metadata: this.report.metadata, applications, alerts, ...(probation && { probation }) };
+      const { metadata } = this.report;
+      this.report = { metadata, applications, alerts, safeguards, ...(probation && { probation }) };
       this.memory = memory;
       now = wakeAt;
     }

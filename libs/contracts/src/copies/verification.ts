@@ -1,5 +1,13 @@
 /** A verification of backups is a ProjectClone with `spec.verify`. */
-import { BACKUP_VERIFY, type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
+import {
+  BACKUP_VERIFY,
+  type KubeObject,
+  type PersistentVolume,
+  type Project,
+  type ProjectClone,
+  parseTime,
+} from "@trireme/api";
+import { snapshotsOf } from "../volumes/snapshots.ts";
 
 const UNITS = [
   ["day", 86_400_000],
@@ -21,6 +29,14 @@ export const isConclusive = ({ status }: ProjectClone): boolean =>
 /** Whether a workload's project has opted out of the periodic verification. */
 export const skipsVerification = ({ metadata }: KubeObject): boolean =>
   metadata.annotations?.[BACKUP_VERIFY] === "false";
+
+/** A project that is down is not verified. */
+export const isSuspendedProject = ({ spec, status }: Project): boolean =>
+  spec.suspend === true || status?.phase === "Suspended";
+
+/** Whether a volume has a backup with data. A project without such a volume is not verified. */
+export const isVerifiable = (volume: PersistentVolume): boolean =>
+  volume.status?.phase === "Bound" && Boolean(snapshotsOf(volume)[0]?.bytes);
 
 const endOf = ({ status }: ProjectClone): number => parseTime(status?.completionTime ?? "") ?? 0;
 

@@ -21,6 +21,8 @@ import { backupNodeOf } from "./driver-volumes.ts";
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
 const MIN_GRACE_MS = 5 * 60_000;
 const MAX_GRACE_MS = 2 * 3600_000;
+/** The cluster's state is saved each hour. */
+export const STATE_LATE_MS = 2 * 3600_000;
 const MAX_NAMES = 3;
 
 export interface BackupNotice {
@@ -47,20 +49,21 @@ export function isSavedVolume(volume: PersistentVolume): boolean {
 }
 
 /** Classifies the newest backup of a volume. `now` is in milliseconds since the epoch. */
-export function backupVerdict(
-  volume: PersistentVolume,
-  settings: ClusterSettings,
-  now: number,
-): "none" | "late" | "fine" {
+function backupVerdict(volume: PersistentVolume, settings: ClusterSettings, now: number): "none" | "late" | "fine" {
   const [last] = protectingSnapshots(volume, now);
   if (last === undefined) return "none";
   if (!hasBackups(settings)) return "late";
+  return now > backupDeadline(settings, last.at) ? "late" : "fine";
+}
+
+/** Returns when the first scheduled backup after the time `since` is late. Infinity without a schedule. */
+export function backupDeadline(settings: ClusterSettings, since: number): number {
   const schedule = parseCronSchedule(settings["backup.schedule"]);
-  if (typeof schedule === "string") return "fine";
-  const due = nextStart(schedule, () => 0, last.at);
-  if (due === undefined) return "fine";
+  if (typeof schedule === "string") return Infinity;
+  const due = nextStart(schedule, () => 0, since);
+  if (due === undefined) return Infinity;
   const period = (nextStart(schedule, () => 0, due) ?? Infinity) - due;
-  return now > due + Math.min(MAX_GRACE_MS, Math.max(MIN_GRACE_MS, period)) ? "late" : "fine";
+  return due + Math.min(MAX_GRACE_MS, Math.max(MIN_GRACE_MS, period));
 }
 
 /** Names the volumes that have no backup or a late one. Returns undefined if there are none. */
@@ -97,7 +100,7 @@ export function backupNotice(
 export function stateNotice({ data, metadata }: ConfigMap, now: number): BackupNotice | undefined {
   const savedAt = Date.parse(metadata.annotations?.[CLUSTER_SAVED] ?? "");
   const age = isFuture(savedAt, now) ? Number.NaN : now - savedAt;
-  if (clusterSettings(data)["backup.repository"] === "" || age < MAX_GRACE_MS) return undefined;
+  if (clusterSettings(data)["backup.repository"] === "" || age < STATE_LATE_MS) return undefined;
   const state = Number.isNaN(age) ? "no backup" : `a late backup (${humanDuration(age)} old)`;
   return { message: `cluster state has ${state}`, command: "tri cluster backup" };
 }

@@ -15,7 +15,6 @@ import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import {
   type ClusterSettings,
   type OffSiteAccess,
-  PRUNE_PROBLEM,
   SETTINGS_CONFIGMAP,
   activeReplacementOf,
   backupOwnerOf,
@@ -34,16 +33,9 @@ import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { OffSiteGrants } from "./grants.ts";
 import type { pruneOffSite } from "./off-site.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
+import { SWEEP_MS, minExpiredAfter, sweepRecord } from "./prune-schedule.ts";
 import { onlyFresh, policyOf } from "./retention.ts";
 import { Sweep, type SweepResult } from "./sweep.ts";
-
-/** The first sweep is early, since a local cluster may never run for an hour. */
-const FIRST_MS = 5 * 60_000;
-const EVERY_MS = 3600_000;
-/** A prune rewrites data, so it waits for this many expired snapshots, except in one sweep per day. */
-const MIN_EXPIRED = 10;
-const SWEEPS_PER_DAY = 24;
-const MAX_PROBLEM_LENGTH = 2000;
 
 interface PrunerOptions extends PasswordParts {
   /** The name of this server. */
@@ -74,13 +66,13 @@ export class Pruner {
     this.options = options;
   }
 
-  start(delayMs = FIRST_MS): void {
+  start(delayMs = SWEEP_MS.first): void {
     const { clock, log } = this.options;
     if (this.stopping.signal.aborted) return;
     this.cancel = clock.after(delayMs, () => {
       this.run()
         .catch((err: unknown) => log.warn("failed to prune backups", { err }))
-        .finally(() => this.start(EVERY_MS));
+        .finally(() => this.start(SWEEP_MS.every));
     });
   }
 
@@ -90,20 +82,21 @@ export class Pruner {
   }
 
   private async run(): Promise<void> {
-    const { cache, cacheDir, log, name, pipeline, reads, settings } = this.options;
+    const { cache, cacheDir, clock, log, name, pipeline, reads, settings } = this.options;
     const lease = cache.of(LEASES).get(`${ELECTION_NAMESPACE}/${electionLeaseName("relay")}`)?.object as
       | Lease
       | undefined;
     this.hasFresh ||= volumesIn(cache).some(maxLossOf);
     const hasWork = hasBackups(settings()) || this.hasFresh;
     if (!hasWork || lease?.spec.holderIdentity !== name || !(await reads.fresh())) return;
-    const results = await this.sweep().finally(() => rm(cacheDir, { recursive: true, force: true }));
+    const results = await this.sweep()
+      .catch((thrown: unknown): SweepResult[] => [{ problems: [errorFrom(thrown).message], removed: [] }])
+      .finally(() => rm(cacheDir, { recursive: true, force: true }));
+    if (this.stopping.signal.aborted) return;
     await this.unlist(results.flatMap(({ removed }) => removed));
     const problems = results.flatMap((result) => result.problems);
     log[problems.length === 0 ? "info" : "warn"]("pruned backups", { problems });
-    const problem =
-      problems.length === 0 ? null : `server ${name}: ${problems.join("; ")}`.slice(0, MAX_PROBLEM_LENGTH);
-    const body = { metadata: { annotations: { [PRUNE_PROBLEM]: problem } } };
+    const body = { metadata: { annotations: sweepRecord(name, problems, clock.now()) } };
     await pipeline.patch(
       { user: APISERVER },
       { resource: CONFIGMAPS as Resource, ...SETTINGS_CONFIGMAP },
@@ -130,10 +123,10 @@ export class Pruner {
   private async sweep(): Promise<SweepResult[]> {
     const { address, cache, cacheDir, cutoff, grants, offSite, pkiDir, settings } = this.options;
     const { "backup.keep-days": keepDays, "backup.peers": peers, "backup.repository": root } = settings();
-    const { signal } = this.stopping;
+    const signal = AbortSignal.any([this.stopping.signal, AbortSignal.timeout(SWEEP_MS.timeout)]);
     const namespace = namespacesIn(cache);
     const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
-    const minExpired = this.sweeps++ % SWEEPS_PER_DAY === 0 ? 1 : MIN_EXPIRED;
+    const minExpired = minExpiredAfter(this.sweeps++);
     const copies = volumesIn(cache)
       .filter(maxLossOf)
       .flatMap((volume) => [copyRecordOf(volume).copy, ...(activeReplacementOf(volume)?.snapshots ?? [])])

@@ -68,11 +68,25 @@ export const HostCertificate = trireme("HostCertificate", {
 });
 export interface HostCertificate extends Infer<typeof HostCertificate> {}
 
+export const Safeguard = trireme("Safeguard", {
+  id: str(1).neverOmitted().always(),
+  type: str(2).neverOmitted().always(),
+  subject: str(3).neverOmitted().always(),
+  state: str(4).oneOf("Active", "Expiring", "Lapsed", "Off").neverOmitted().always(),
+  since: time(5).always(),
+  lastSuccessTime: time(6),
+  expiryTime: time(7),
+  warning: str(8),
+  fix: str(9),
+});
+export interface Safeguard extends Infer<typeof Safeguard> {}
+
 export const HealthReport = trireme.kind("HealthReport", {
   metadata: ref(1, ObjectMeta).always(),
   applications: list(2, ApplicationHealth),
   alerts: list(3, Alert),
   probation: ref(8, Probation),
   certificates: list(9, HostCertificate),
+  safeguards: list(12, Safeguard),
 });
 export interface HealthReport extends Infer<typeof HealthReport> {}

@@ -2,23 +2,30 @@
 import { type PersistentVolume, type Project, type ProjectClone, parseTime } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import type { Sample } from "@trireme/bus";
-import { backupNodeOf, isFinishedVerification, snapshotsOf } from "@trireme/contracts";
+import { backupNodeOf, isFinishedVerification, isSuspendedProject, isVerifiable } from "@trireme/contracts";
 
 export interface Scheduling {
   readonly projects: readonly Project[];
   readonly clones: readonly ProjectClone[];
   readonly volumes: readonly PersistentVolume[];
-  /** The ready nodes, with their allocatable memory in bytes. */
-  readonly nodes: readonly { readonly name: string; readonly memory: number; readonly sample: Sample | undefined }[];
+  readonly nodes: readonly ReadyNode[];
   readonly days: number;
   readonly now: number;
+}
+
+interface ReadyNode {
+  readonly name: string;
+  /** The memory of the machine, and the part that pods may use, in bytes. */
+  readonly capacity: number;
+  readonly allocatable: number;
+  readonly sample: Sample | undefined;
 }
 
 const DAY_MS = 86_400_000;
 /** At most one verification is requested in each interval. */
 export const INTERVAL_MS = 30 * 60_000;
-/** A copy may raise the use of a node's disk and memory to this share. */
-const MAX_SHARE = 0.75;
+/** A copy may raise the memory of a node's pods, and that of its machine, to this share of the limit. */
+const MAX_SHARE = 0.9;
 
 /**
  * Returns a project that is due, has backups and fits. A new project is due after a day. Projects take turns, and wait
@@ -38,26 +45,24 @@ export function nextVerification(scheduling: Scheduling): string | undefined {
     const next = own.map((one) => createdAt(one) + (one.status?.phase === "Verified" ? days : 1) * DAY_MS);
     return Math.max(createdAt(project) + DAY_MS, ...next);
   };
-  const due = projects.filter(
-    (one) => !one.spec.suspend && one.status?.phase !== "Suspended" && dueAt(one) + waitMs <= now,
-  );
+  const due = projects.filter((one) => !isSuspendedProject(one) && dueAt(one) + waitMs <= now);
   const names = due.map(({ metadata }) => metadata.name).filter((name) => fits(scheduling, name));
   return names.toSorted()[Math.floor(now / INTERVAL_MS) % names.length];
 }
 
-/** A copy has its volumes on the nodes of the original, and is assumed to need as much memory there. */
+/**
+ * A copy has its volumes on the nodes of the original, and is assumed to need as much memory there. The disk is no
+ * condition: only a node can tell how much of it is garbage, and a restore without room fails with that reason.
+ */
 function fits({ nodes, volumes }: Scheduling, project: string): boolean {
-  const saved = volumes.filter(
-    (one) => one.status?.phase === "Bound" && one.spec.claimRef?.namespace === project && snapshotsOf(one)[0]?.bytes,
-  );
+  const saved = volumes.filter((one) => one.spec.claimRef?.namespace === project && isVerifiable(one));
   if (saved.length === 0 || !saved.every((one) => nodes.some(({ name }) => name === backupNodeOf(one)))) return false;
-  return nodes.every(({ name, memory, sample }) => {
-    const own = saved.filter((one) => backupNodeOf(one) === name);
-    const bytes = own.reduce((sum, one) => sum + snapshotsOf(one)[0]!.bytes!, 0);
-    const pods = Object.entries(sample?.pods ?? {}).filter(([key]) => key.startsWith(`${project}/`));
-    const used = pods.reduce((sum, [, usage]) => sum + usage.memoryBytes, 0);
-    const { disk, memoryBytes = 0 } = sample ?? {};
-    const hasDisk = bytes === 0 || (disk !== undefined && disk.usedBytes + bytes <= MAX_SHARE * disk.capacityBytes);
-    return hasDisk && (used === 0 || memoryBytes + used <= MAX_SHARE * memory);
+  return nodes.every(({ allocatable, capacity, sample }) => {
+    const memoryOf = (prefix: string): number =>
+      Object.entries(sample?.pods ?? {})
+        .filter(([key]) => key.startsWith(prefix))
+        .reduce((sum, [, usage]) => sum + usage.memoryBytes, 0);
+    const free = Math.min(MAX_SHARE * allocatable - memoryOf(""), MAX_SHARE * capacity - (sample?.memoryBytes ?? 0));
+    return memoryOf(`${project}/`) <= Math.max(0, free);
   });
 }

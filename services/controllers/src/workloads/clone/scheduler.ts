@@ -33,7 +33,8 @@ export class VerificationScheduler implements ReconcilerSpec {
       .filter(isNodeReady)
       .map(({ metadata: { name }, status }) => ({
         name,
-        memory: parseQuantity(status?.allocatable?.["memory"] ?? "0").value,
+        capacity: parseQuantity(status?.capacity?.["memory"] ?? "0").value,
+        allocatable: parseQuantity(status?.allocatable?.["memory"] ?? "0").value,
         sample: this.usage.node(name),
       }));
     const workloads = [caches.deployments, caches.statefulSets, caches.daemonSets, caches.cronJobs];
