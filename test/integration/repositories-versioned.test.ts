@@ -14,6 +14,7 @@ import { afterAll, expect, it, vi } from "vitest";
 import { pruneOffSite } from "../../services/apiserver/src/backups/off-site.ts";
 import { policyOf } from "../../services/apiserver/src/backups/retention.ts";
 import { startGateway } from "../../services/apiserver/testing/gateway.ts";
+import { checkVersions } from "../../services/cli/src/admin/backup/bucket-versions.ts";
 import { createRecoveryKey } from "../../services/cli/src/admin/backup/recovery-key.ts";
 import { saveStateFile, withRepository, withStateFile } from "../../services/cli/src/admin/backup/to-repository.ts";
 import { createStore } from "../../services/node-agent/testing/snapshot-store.ts";
@@ -107,6 +108,12 @@ it("the volume and the state return after an attacker with that key has overwrit
   expect(fs.readFileSync(join(work, "new/files/rows")).equals(rows)).toBe(true);
   await restored.plain.run(["check", "--read-data"]);
   expect(denied).toContain("put-bucket-lifecycle-configuration");
+});
+
+it("the check of `tri backup enable` tries to delete a version", async () => {
+  const owner = new Map(Object.entries(keysOf("owner")).map(([key, value]) => [key, Buffer.from(value)]));
+  expect(await checkVersions(bucket.root, credentials)).toMatch(/^the bucket keeps old versions/);
+  expect(await checkVersions(bucket.root, owner)).toMatch(/^warning: this key can delete old versions/);
 });
 
 it("has typed each block of the manual that names this file", expectAllTyped);

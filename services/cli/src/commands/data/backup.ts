@@ -6,6 +6,7 @@ import { backupsDisabled } from "@trireme/operations";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
 import type { Access } from "../../shared/access/access.ts";
+import { checkVersions } from "../../admin/backup/bucket-versions.ts";
 import { type BackupSource, createBackup } from "../../admin/backup/create.ts";
 import { type Schedule, backUpVolumes, configurePeers, configureRepository } from "../../admin/backup/enable.ts";
 import {
@@ -157,6 +158,7 @@ function enableCommand(): Command {
       if (repository === undefined) await configurePeers(client, options);
       else {
         await configureRepository(client, repository, options);
+        if (repository.startsWith("s3:")) progress.note(await checkVersions(repository, await readCredentials(client)));
         if (repository.startsWith("/") && servers.dataDir !== undefined)
           progress.note(
             `warning: mount ${repository} only on servers: a node that can mount it can delete all backups`,
