@@ -77,7 +77,7 @@ export {
   servingPair,
 } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
-export { VIRTUAL_IP_FILE, needsRenewal, readVirtualIp, renewKubeconfig } from "./renew.ts";
+export { VIRTUAL_IP_FILE, clientCertificatesOf, needsRenewal, readVirtualIp, renewKubeconfig } from "./renew.ts";
 export { ClientFilter } from "./client-filter.ts";
 export {
   type HostEnvelope,
@@ -122,6 +122,7 @@ export {
   MOVE_PATH,
   FIRST_STORAGE_FORMAT,
   HAND_OVER_FORMAT,
+  SAFEGUARDS_FORMAT,
   STORAGE_FORMAT,
   JOIN_PATH,
   type JoinAnswer,

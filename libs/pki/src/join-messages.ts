@@ -25,6 +25,8 @@ export const MOVE_PATH = "/trireme/v1/move";
 export const STORAGE_FORMAT = 9;
 /** The first format with `isHandOver` in the request of a claim. */
 export const HAND_OVER_FORMAT = 9;
+/** The first format with `safeguards` in a HealthReport. */
+export const SAFEGUARDS_FORMAT = 9;
 /** The format of 0.5.0, the first release. */
 export const FIRST_STORAGE_FORMAT = 8;
 

@@ -28,6 +28,11 @@ export function needsRenewal(cert: string, ca: Ca, nowMs: number): boolean {
 const CLIENT_PAIR =
   /(?<=client-certificate-data"?: ?"?)([A-Za-z0-9+/=]+)([",\s]+client-key-data"?: ?"?)[A-Za-z0-9+/=]+/g;
 
+/** Returns the client certificates of a kubeconfig, in PEM. */
+export function clientCertificatesOf(kubeconfig: string): string[] {
+  return Array.from(kubeconfig.matchAll(CLIENT_PAIR), ([, data = ""]) => Buffer.from(data, "base64").toString());
+}
+
 /**
  * Renews the administrator's certificate in a kubeconfig if it is due, and keeps the rest. Returns whether it did. The
  * key is replaced too, since it may have been revoked.

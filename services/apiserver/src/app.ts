@@ -212,7 +212,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   // The watches of components are authorized only when they start, so terminate those of removed nodes.
   subscribeHosts(cache, () => pipeline.endWatches((user) => revocationReason(cache, user) !== undefined));
   if (deps.onServers !== undefined) subscribeServers(cache, reads, deps.onServers, log);
-  const renewal = startable(() => startCertificateRenewal(config.pkiDir, clock, log));
+  const renewal = startable(() => startCertificateRenewal(config.pkiDir, core.credentials, clock, log));
   const stopping = new AbortController();
   return {
     pipeline,

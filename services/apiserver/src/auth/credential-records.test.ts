@@ -1,4 +1,4 @@
-import { systemClock as clock } from "@trireme/base";
+import { type Clock, systemClock } from "@trireme/base";
 import { createMemoryStore } from "@trireme/store-client";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
@@ -6,7 +6,7 @@ import { CREDENTIALS } from "../storage/keys.ts";
 import { WatchCache } from "../storage/watch-cache.ts";
 import { CredentialRecords } from "./credential-records.ts";
 
-function open() {
+function open(clock: Clock = systemClock) {
   const store = createMemoryStore();
   const cache = new WatchCache({ store, resources: [CREDENTIALS], clock, log });
   onTestFinished(() => cache.stop());
@@ -31,6 +31,17 @@ it("ends only the own oldest sessions of a user with too many", async () => {
   }
   const revoked = await Promise.all(sessions.slice(0, 4).map((one) => records.isRevoked(one, false)));
   expect(revoked).toEqual([false, true, true, false]);
+});
+
+it("records the use of a certificate once a day", async () => {
+  let hours = 0;
+  const { store, cache, records } = open({ ...systemClock, now: () => hours * 3600_000, monotonic: () => hours * 3600_000 });
+  await cache.start();
+  for (hours of [1, 20, 25]) {
+    records.observe({ ...of("ann"), key: "k" });
+    await cache.waitFor(await store.readRevision(), 10_000);
+    await expect.poll(() => records.list()).toMatchObject([{ time: 3600_000, usedAt: (hours < 25 ? 1 : 25) * 3600_000 }]);
+  }
 });
 
 it("ends a later certificate for a key that a revoked user has used", async () => {

@@ -19,6 +19,9 @@ const MAX_OPERATIONS = 100;
 /** Minimum interval at which a server writes the record of one certificate, or of one user of an issuer. */
 const RECORD_EVERY_MS = 60_000;
 
+/** How often the use of a certificate is recorded. A certificate that is no longer used may have been replaced. */
+const USE_EVERY_MS = 86_400_000;
+
 const KINDS = ["certificate", "session", "oidc"] as const;
 const PREFIX = prefixOf(CREDENTIALS);
 
@@ -26,6 +29,8 @@ const PREFIX = prefixOf(CREDENTIALS);
 interface Entry extends KubeObject {
   readonly time: number;
   readonly credential?: Credential;
+  /** When the record was last written. Servers of 0.5.0 do not write it. */
+  readonly usedAt?: number;
 }
 
 interface RecordParts {
@@ -65,11 +70,14 @@ export class CredentialRecords {
     return session !== undefined && (await this.get(revokedSession(session), allowsStale)) !== undefined;
   }
 
-  /** Records a certificate or ID token in the background, unless it has a record. */
+  /** Records a certificate or ID token in the background, unless it has a current record. */
   observe(credential: Credential): void {
     const { cache, clock, log } = this.parts;
     const path = pathOf(credential);
-    if (!cache.synced || (this.cached(path)?.credential?.expiresAt ?? 0) >= credential.expiresAt) return;
+    const { credential: recorded, usedAt = 0 } = this.cached(path) ?? {};
+    const isOutdated = credential.key !== undefined && clock.now() - usedAt >= USE_EVERY_MS;
+    const expiresAt = recorded?.expiresAt ?? 0;
+    if (!cache.synced || expiresAt > credential.expiresAt || (expiresAt === credential.expiresAt && !isOutdated)) return;
     if (clock.monotonic() - (this.recordedAt.get(path) ?? -Infinity) < RECORD_EVERY_MS) return;
     this.recordedAt.set(path, clock.monotonic());
     this.add(credential).catch((err: unknown) => log.warn("failed to record credential", { err }));
@@ -86,12 +94,12 @@ export class CredentialRecords {
     );
     // A user of an issuer can have kilobytes of groups.
     const recorded = { ...credential, user: { name: credential.user.name, groups: [] } };
-    const entry = { time: this.cached(path)?.time ?? now, credential: recorded };
+    const entry = { time: this.cached(path)?.time ?? now, credential: recorded, usedAt: now };
     await this.write([put(path, entry), ...obsolete.slice(0, MAX_OPERATIONS).map((one) => remove(pathOf(one)))]);
   }
 
   /** Returns the cached records, oldest first. They include revoked and expired credentials. */
-  list(kinds: readonly ListedCredential["kind"][] = KINDS): { time: number; credential: Credential }[] {
+  list(kinds: readonly ListedCredential["kind"][] = KINDS): (Entry & { readonly credential: Credential })[] {
     return kinds
       .flatMap((kind) => [...this.parts.cache.of(CREDENTIALS).range(`${kind}/`)])
       .map(({ object }) => object as Required<Entry>)
@@ -105,9 +113,9 @@ export class CredentialRecords {
     return this.write([remove(pathOf(credential)), put(revokedSession(credential.session), entry)]);
   }
 
-  /** Ends a session, but not the tokens that it has requested. */
-  logOut(session: Credential): Promise<void> {
-    return this.write([remove(pathOf(session))]);
+  /** Deletes a record. That ends a session, but not the tokens that it has requested. A certificate stays valid. */
+  forget(credential: Credential): Promise<void> {
+    return this.write([remove(pathOf(credential))]);
   }
 
   /** Ends all credentials that a user has received so far, also unrecorded ones. */

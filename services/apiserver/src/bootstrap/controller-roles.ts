@@ -4,7 +4,13 @@
  * omitted, because the shared informers run as the controller manager.
  */
 import type { PolicyRule } from "@trireme/api";
-import { CLUSTER_PATH, COPIED_ROLES, type ControllerAccount, INGRESS_SERVICE } from "@trireme/contracts";
+import {
+  CLUSTER_PATH,
+  COPIED_ROLES,
+  CREDENTIALS_PATH,
+  type ControllerAccount,
+  INGRESS_SERVICE,
+} from "@trireme/contracts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
 import { ruleFor } from "../auth/rbac/rules.ts";
 
@@ -96,7 +102,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   "health-controller": [
     ruleFor("create delete update", "trireme.dev", "healthreports"),
     ruleFor("get", CORE, "pods/proxy"),
-    { verbs: ["get"], nonResourceURLs: [CLUSTER_PATH] },
+    { verbs: ["get"], nonResourceURLs: [CLUSTER_PATH, CREDENTIALS_PATH] },
   ],
   "horizontal-pod-autoscaler": [
     ruleFor("get", "autoscaling", "horizontalpodautoscalers"),

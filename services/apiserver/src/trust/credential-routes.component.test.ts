@@ -171,6 +171,16 @@ it("ends the streams of a withdrawn permission, also of an impersonated user", a
   await Promise.all(streams.map(ended));
 });
 
+it("lists an expired certificate only on request", { timeout: 60_000 }, async () => {
+  writeKeyPair(server.dir, "brief", await issue({ ca: ca(), cn: "brief", client: true, days: 8 / 86_400 }));
+  await send(MAPS, { as: "brief" });
+  await expect.poll(() => listed("brief", "certificate")).toHaveLength(1);
+  await expect.poll(() => listed("brief", "certificate"), { interval: 500, timeout: 30_000 }).toEqual([]);
+  const times = { issuedAt: expect.any(Number), lastUsedAt: expect.any(Number) };
+  const { json } = await send(`${paths.CREDENTIALS_PATH}?expired`);
+  expect(json["items"]).toContainEqual(expect.objectContaining({ user: "brief", ...times }));
+});
+
 it("is closed to others, and rejects a revocation that would have no effect", async () => {
   const as = { as: "node" };
   const refused = [send(paths.CREDENTIALS_PATH, as), revoke("user=admin", as), revoke("id=1"), revoke("user=system:x")];

@@ -47,13 +47,16 @@ export function credentialRoutes(authorize: Authorize, parts: CredentialParts): 
     await sleepOn(clock, 1001 - (clock.now() % 1000));
   };
   return [
-    get(CREDENTIALS_PATH, authorize, async ({ response }) => {
+    get(CREDENTIALS_PATH, authorize, async ({ query, response }) => {
       await catchUp();
       const items: ListedCredential[] = [];
-      for (const { time, credential } of credentials.list()) {
-        if ((await tokens.problemOf(credential, true)) !== undefined) continue;
-        const { user, expiresAt } = credential;
-        items.push({ kind: kindOf(credential), id: idOf(credential), user: user.name, firstUsedAt: time, expiresAt });
+      for (const { time, credential, usedAt } of credentials.list()) {
+        const { user, expiresAt, issuedAt } = credential;
+        const kind = kindOf(credential);
+        const checked = kind === "certificate" && query.has("expired") ? { expiresAt: Infinity } : {};
+        if ((await tokens.problemOf({ ...credential, ...checked }, true)) !== undefined) continue;
+        const times = { firstUsedAt: time, lastUsedAt: usedAt, issuedAt, expiresAt };
+        items.push({ kind, id: idOf(credential), user: user.name, ...times });
       }
       sendJson(response, 200, { items, revokedAccounts: await tokens.revokedAccounts() } satisfies CredentialList);
     }),

@@ -2,9 +2,16 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { systemClock as clock } from "@trireme/base";
 import { createCa, issue, readCa, readVirtualIp, sharedFolderOf, writeKeyPair, writePrivateFile } from "@trireme/pki";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { certifyVirtualIp, renewCertificate } from "./server-renewal.ts";
+import { createMemoryStore } from "@trireme/store-client";
+import { silentLogger as log } from "@trireme/telemetry";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { credentialOfCertificate } from "../auth/client-certificate.ts";
+import { CredentialRecords } from "../auth/credential-records.ts";
+import { CREDENTIALS } from "../storage/keys.ts";
+import { WatchCache } from "../storage/watch-cache.ts";
+import { certifyVirtualIp, renewCertificate, renewOwnKubeconfig } from "./server-renewal.ts";
 
 const DAY_MS = 86_400_000;
 const dir = mkdtempSync(join(tmpdir(), "trireme-server-renewal-"));
@@ -21,6 +28,25 @@ beforeAll(async () => {
 });
 
 const read = (name: string): X509Certificate => new X509Certificate(readFileSync(join(dir, `${name}.crt`)));
+
+it("the renewal of a server's kubeconfig deletes the record of the replaced certificate", async () => {
+  const store = createMemoryStore();
+  const cache = new WatchCache({ store, resources: [CREDENTIALS], clock, log });
+  onTestFinished(() => cache.stop());
+  await cache.start();
+  const records = new CredentialRecords({ store, cache, clock, log });
+  const ca = readCa(sharedFolderOf(dir), "ca");
+  const { cert, key } = await issue({ ca, cn: "admin", o: "system:masters", client: true });
+  const path = join(dir, "admin.kubeconfig");
+  writePrivateFile(path, `client-certificate-data: ${btoa(cert)}\nclient-key-data: ${btoa(key)}\n`);
+  await records.add(credentialOfCertificate(new X509Certificate(cert).toLegacyObject()));
+  const recordsAfter = async (days: number): Promise<number> => {
+    await renewOwnKubeconfig(path, dir, records, Date.now() + days * DAY_MS);
+    await cache.waitFor(await store.readRevision(), 10_000);
+    return records.list().length;
+  };
+  expect([await recordsAfter(200), await recordsAfter(300)]).toEqual([1, 0]);
+});
 
 describe("a server's own certificate", () => {
   it("is renewed by its authority when it is due, for the same subject", async () => {

@@ -8,6 +8,7 @@ import {
   type Ca,
   ROUTE_CERTIFICATE,
   VIRTUAL_IP_FILE,
+  clientCertificatesOf,
   decideRenewal,
   leavesIn,
   needsRenewal,
@@ -21,6 +22,8 @@ import {
   writePrivateFile,
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import { credentialOfCertificate } from "../auth/client-certificate.ts";
+import type { CredentialRecords } from "../auth/credential-records.ts";
 import { virtualIpIn } from "../registry/allocation/external-addresses.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
@@ -32,7 +35,12 @@ const RETRY_MS = 10_000;
  * Renews the certificates of this server's components (store, peers, NATS, API) for the same keys and subjects, and
  * its `admin.kubeconfig`. The processes reload the files themselves. Returns a function that stops the renewal.
  */
-export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logger): () => void {
+export function startCertificateRenewal(
+  pkiDir: string,
+  records: CredentialRecords,
+  clock: Clock,
+  log: Logger,
+): () => void {
   let stopped = false;
   let cancel: (() => void) | undefined;
   /** Number of consecutive checks that left a certificate still due for renewal. */
@@ -49,8 +57,7 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
     }
     try {
       const path = join(pkiDir, "..", "admin.kubeconfig");
-      const ca = readCa(sharedFolderOf(pkiDir), "ca");
-      if (await renewKubeconfig(path, ca, clock.now())) log.info("kubeconfig renewed", { path });
+      if (await renewOwnKubeconfig(path, pkiDir, records, clock.now())) log.info("kubeconfig renewed", { path });
     } catch (thrown) {
       log.warn("failed to renew kubeconfig", { err: errorFrom(thrown) });
     }
@@ -67,6 +74,24 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
     stopped = true;
     cancel?.();
   };
+}
+
+/**
+ * Renews a server's kubeconfig if it is due, and returns whether it did. The replaced certificate loses its record, so
+ * that its expiry raises no alert. If a copy of it is in use elsewhere, the next request records it again.
+ */
+export async function renewOwnKubeconfig(
+  path: string,
+  pkiDir: string,
+  records: CredentialRecords,
+  nowMs: number,
+): Promise<boolean> {
+  const read = (): string[] => (existsSync(path) ? clientCertificatesOf(readFileSync(path, "utf8")) : []);
+  const before = read();
+  if (!(await renewKubeconfig(path, readCa(sharedFolderOf(pkiDir), "ca"), nowMs))) return false;
+  for (const cert of new Set(before).difference(new Set(read())))
+    await records.forget(credentialOfCertificate(new X509Certificate(cert).toLegacyObject()));
+  return true;
 }
 
 /** Keeps the virtual IP in the API's certificate. The cache must have synced. Returns a function that stops it. */

@@ -97,7 +97,7 @@ export function loginRoutes(parts: LoginParts): Route[] {
   };
 
   const logOut = async ({ credential, response }: Exchange): Promise<void> => {
-    if (credential().session !== undefined) await credentials.logOut(credential());
+    if (credential().session !== undefined) await credentials.forget(credential());
     sendJson(response, 200, {});
   };
 
