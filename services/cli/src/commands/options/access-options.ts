@@ -15,6 +15,7 @@ import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { adminAccess, localClusterAt } from "../../lab/local/api.ts";
 import { clusterFile, readCluster, requireReadable } from "../../lab/local/state.ts";
 import { type DataDirOption, dataDirOption, hasCustomDataDir } from "./cluster-option.ts";
+import { expiryWarning } from "./expiry.ts";
 
 /** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */
 export interface AccessOptions extends DataDirOption {
@@ -133,6 +134,8 @@ const ownServerAccess = (dataDir: string): Promise<Access> => serverAccess(dataD
 
 async function contextAccess(config: Kubeconfig, context = config.currentContext): Promise<Access> {
   const settings = contextSettings(config, context);
+  const warning = expiryWarning(settings, Date.now());
+  if (warning !== undefined) process.stderr.write(`${warning}\n`);
   const listed = contextServers(config, context ?? "");
   const address = `${settings.host}:${settings.port}`;
   const servers = await failoverAddresses(address, listed);
