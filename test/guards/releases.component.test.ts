@@ -94,6 +94,7 @@ describe("a release that fails requests", () => {
     const controller = new RollbackController({ client, caches, events } as never);
     await controller.reconcile(name);
     if (warnings.length > 0) await controller.reconcile(name);
+    expect(controller.refusalOf(name)).toBe(warnings[0]?.split("is not rolled back: ")[1]);
     return warnings;
   }
 

@@ -27,6 +27,7 @@ export {
   hasBackupAlert,
   isSecondServer,
   outageVerdict,
+  safeguardWarnings,
   sentenceOf,
   summaryWithProject,
   unknownVerdict,

@@ -120,6 +120,12 @@ it("raises one alert with the release, the paths and the rollback, until request
   expect([world.run(90).state, world.report.alerts, world.begun]).toEqual(["Healthy", [], ["release/blog/2/2"]]);
 });
 
+it("names the reason of a refused rollback in the one alert", () => {
+  const world = afterRelease().run(30, { ...FAILING, rollbackRefusal: "the image of db has changed" });
+  const reason = expect.stringMatching(/^it is not rolled back automatically: the image of db has changed; after the/);
+  expect(verdictOf([world.run(60).report]).problems).toMatchObject([{ id: "release/blog/2/2", reason }]);
+});
+
 it("ends a total failure within half a minute after its repair, also with one request a second", () => {
   const world = afterRelease().run(300, { routes: routesWith({ requests: 6, errors: 6 }) });
   expect(world.run(12, { routes: routesWith({ requests: 6, errors: 0 }) }).state).toMatch(/^Degraded/);

@@ -101,8 +101,9 @@ export function decideReport(
   const ofProject = { ...context, routes: loaded.find(({ name }) => name === facts.namespace)?.routes ?? facts.routes };
   const usualMs = usualLatencies(ofProject, memory);
   const { probation, memory: traffic } = decideProbation(ofProject, previous, memory?.traffic);
+  const shown = withRefusal(probation, facts.rollbackRefusal);
   const assessed = loaded.map(({ name, overloads, routes, services }) => {
-    const own = { previous: before.get(name), overloads, routes, usualMs, mayDiagnose, probation };
+    const own = { previous: before.get(name), overloads, routes, usualMs, mayDiagnose, probation: shown };
     return assessApplication({ ...context, ...own }, name, services);
   });
   const capacities = new Map(loaded.flatMap((one) => one.capacities));
@@ -113,7 +114,7 @@ export function decideReport(
     ...(cluster ? serverFindings(context, cluster, machines) : []),
     ...(cluster ? orphanFindings(context) : []),
     ...releaseFindings(context),
-    ...(probation?.alert ? [{ ...probation.alert, delayMs: 0 }] : []),
+    ...(shown?.alert ? [{ ...shown.alert, delayMs: 0 }] : []),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
     ...applications.flatMap(({ workloads }) => workloads.flatMap(settingsFindings)),
@@ -132,6 +133,13 @@ export function decideReport(
     memory: { timers: timers.started, usualMs, traffic, capacities, at: now },
     wakeAt: timers.wakeAt,
   };
+}
+
+/** The refusal comes first, since a long reason loses its end. */
+function withRefusal(probation: Probation | undefined, refusal: string | undefined): Probation | undefined {
+  if (probation?.alert === undefined || refusal === undefined) return probation;
+  const reason = `it is not rolled back automatically: ${bounded(refusal, MAX.text / 2)}; ${probation.alert.reason}`;
+  return { ...probation, alert: { ...probation.alert, reason } };
 }
 
 function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {

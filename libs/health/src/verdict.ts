@@ -1,5 +1,5 @@
 /** How clients show reports. */
-import type { Alert, ApplicationHealth, HealthReport, HealthState } from "@trireme/api";
+import type { Alert, ApplicationHealth, HealthReport, HealthState, Safeguard } from "@trireme/api";
 import { CLUSTER_NAMESPACE, type Explanation } from "./facts.ts";
 import type { Outage } from "./servers.ts";
 import { listed } from "./text.ts";
@@ -17,6 +17,8 @@ export interface Verdict {
   readonly summary: string;
   /** Applications first, the most urgent at the top. */
   readonly problems: readonly Problem[];
+  /** The table of safeguards. Absent if it is empty or may be stale. */
+  readonly safeguards?: readonly (Safeguard & { readonly namespace: string })[];
 }
 
 /** The summary while the reports may be stale. */
@@ -45,7 +47,8 @@ export function sentenceOf(
 
 /** Returns the summary of a problem for a reader of several projects. */
 export function summaryWithProject({ id, namespace, summary }: Pick<Problem, "id" | "namespace" | "summary">): string {
-  const isNamed = id.startsWith("release/") || [`application/${namespace}`, "backups/verification"].includes(id);
+  const named = [`application/${namespace}`, "backups/verification", "move", "pause"];
+  const isNamed = id.startsWith("release/") || named.includes(id);
   return isNamed || namespace === CLUSTER_NAMESPACE ? summary : `in ${namespace}, ${summary}`;
 }
 
@@ -64,6 +67,22 @@ export function outageVerdict(outage: Outage): Verdict {
 }
 
 export function verdictOf(reports: readonly HealthReport[]): Verdict {
+  const safeguards = reports.flatMap(({ metadata: { name: namespace }, safeguards: own = [] }) =>
+    own.map((one) => ({ ...one, namespace })),
+  );
+  // A report with only safeguards is no reason to name the project of each problem.
+  const relevant = reports.filter(({ alerts, applications }) => alerts?.length || applications?.length);
+  return { ...summarize(relevant), ...(safeguards.length > 0 && { safeguards }) };
+}
+
+/** Returns the warnings of the safeguards that have no alert, such as that of a missing channel. */
+export function safeguardWarnings({ problems, safeguards = [] }: Verdict): { text: string; fix: string }[] {
+  return safeguards.flatMap(({ fix = "", id, namespace, warning }) =>
+    warning && !problems.some((one) => one.namespace === namespace && one.id === id) ? { text: warning, fix } : [],
+  );
+}
+
+function summarize(reports: readonly HealthReport[]): Verdict {
   const all = reports.flatMap(({ metadata: { name: namespace }, applications = [] }) =>
     applications.map((one) => ({ ...one, namespace, label: labelOf(one.name, namespace, reports.length) })),
   );

@@ -225,6 +225,7 @@ function createReconcilers(
   const balancers = new LoadBalancerController(contextOf("service-controller"));
   const ingresses = new IngressController(contextOf("ingress-controller"));
   const acme = new AcmeController(contextOf("acme-controller"), dnsHook);
+  const rollbacks = new RollbackController(contextOf("project-controller"));
   return [
     new DeploymentController(contextOf("deployment-controller")),
     new ReplicaSetController(contextOf("replicaset-controller")),
@@ -253,13 +254,14 @@ function createReconcilers(
       usage,
       certificates: (namespace) => acme.overdue(namespace),
       servedHosts: (namespace) => ingresses.hostsOf(namespace),
+      rollbackRefusal: (namespace) => rollbacks.refusalOf(namespace),
       ingressFaults: (namespace) => ingresses.faultsOf(namespace),
       isPending: (service) => balancers.isPending(service),
       watchEvidence: (listener) =>
         hasMonitors ? watchMonitors(contextOf("health-controller"), listener) : () => undefined,
     }),
     ingresses,
-    new RollbackController(contextOf("project-controller")),
+    rollbacks,
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller")),

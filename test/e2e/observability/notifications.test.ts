@@ -146,7 +146,9 @@ it("shows a channel that fails, mutes it, and removes it with its Secret", async
   await receivers.stop();
   expect(await rejected("notify", "test", "mail")).toContain("the connection was refused");
   expect(await ok("notify", "list")).toMatch(/^mail .* Failing: the connection was refused/m);
-  expect((await tri(["status"])).stdout).toMatch(/channel mail .*the connection was refused/);
+  await eventually("the report has the failure", async () => {
+    expect((await tri(["status"])).stdout).toMatch(/channel mail .*the connection was refused/);
+  });
   expect(await ok("notify", "mute", "-n", "default", "--for", "2h")).toContain("webhook is muted for 2h");
   await ok("notify", "remove", "mail");
   await eventually("its Secret is gone", async () => {

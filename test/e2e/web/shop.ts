@@ -112,7 +112,7 @@ export const PAGES: Readonly<Record<string, string>> = {
   node: "/resources/nodes/-/node1",
   cluster: "/cluster",
   ...Object.fromEntries(
-    ["internals", "certificates", "backups", "notifications", "users", "audit"].map((tab) => [
+    ["internals", "certificates", "backups", "safeguards", "notifications", "users", "audit"].map((tab) => [
       `cluster-${tab}`,
       `/cluster/${tab}`,
     ]),

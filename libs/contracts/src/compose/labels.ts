@@ -54,6 +54,9 @@ export const COPY_TOOLS = `${COPY_FOLDER}/bin`;
  */
 export const USERS_NAMESPACE = "trireme-users";
 
+/** The Lease that a command holds in a project while it moves the project between Docker and the cluster. */
+export const MOVE_LEASE = "tri-move";
+
 /** Returns the arguments of the `tri user add` that has created a user, or undefined for any other user. */
 export function projectUserOf(username: string): { readonly name: string; readonly project: string } | undefined {
   const match = new RegExp(`^system:serviceaccount:${USERS_NAMESPACE}:user\\.([^.]+)\\.(.+)\\.[^.]+$`).exec(username);

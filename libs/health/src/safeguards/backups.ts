@@ -173,8 +173,8 @@ export function verificationRows(context: RowContext): Row[] {
   const { clones, namespace, now, project, sinceOf, volumes, workloads } = context;
   const settings = settingsOf(context);
   const days = settings["backup.verify-days"];
-  const verified = finishedVerifications(clones).find(({ status }) => status?.phase === "Verified");
-  const lastSuccessAt = pastTime(verified?.status?.completionTime, now);
+  const results = finishedVerifications(clones).map(({ status }) => status!);
+  const lastSuccessAt = pastTime(results.find(({ phase }) => phase === "Verified")?.completionTime, now);
   const failure = verificationFailure(context);
   const row = { id: VERIFICATION, subject: "verification of the backups", lastSuccessAt, failure };
   if (project === undefined || !hasBackups(settings) || !volumes.some(isVerifiable)) return failure ? [row] : [];
@@ -184,7 +184,10 @@ export function verificationRows(context: RowContext): Row[] {
     type: "BackupUnverified",
     severity: "Warning",
     summary: `the verification of the backups of ${namespace} is overdue`,
-    reason: "it runs only while the nodes of the volumes are ready, and have memory for a copy of the project",
+    reason:
+      results[0]?.phase === "Refused"
+        ? `${quoted(results[0].message)}; x-trireme.backup.verify turns it off`
+        : "it runs only while the nodes of the volumes are ready, and have memory for a copy of the project",
     fix: sh`tri backup verify -p ${namespace}`,
     delayMs: DELAY_MS.catchUp,
   };

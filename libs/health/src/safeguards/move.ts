@@ -18,9 +18,10 @@ export function moveRows({ claims, moveLease, namespace, raised, timers }: Conte
     severity: "Critical",
     summary: `the move of ${namespace} from Docker was interrupted`,
     reason: "the site may be stopped both under Docker and on the cluster",
-    fix: states.includes("unconfirmed")
-      ? "the cluster has all data: run `tri up --no-import` in the project's folder"
-      : "Docker has the data: run `docker compose start` in the project's folder, and `tri up` to move again",
+    // `--no-import` would empty a volume that is still marked as copying.
+    fix: states.every((state) => state === "unconfirmed")
+      ? "unless the Docker containers have run since, the cluster has all data: run `tri up --no-import`"
+      : "Docker has the data: run `docker compose start`, and then `tri up` to move again",
     delayMs: 0,
   };
   return [{ ...row, failure }];

@@ -1,7 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, hasBackups, stateNotice } from "@trireme/contracts";
-import { type Verdict, hasBackupAlert, unknownVerdict, verdictOf } from "@trireme/health";
+import { type Verdict, hasBackupAlert, safeguardWarnings, unknownVerdict, verdictOf } from "@trireme/health";
 import { groupByCommand } from "@trireme/history";
 import { useIncidents, useProjects, useList, useReports } from "../api/lists.ts";
 import { useCluster, useHistory, useUsage } from "../api/records.ts";
@@ -54,6 +54,14 @@ export function OverviewPage() {
       <Incidents incidents={incidents} />
       <Problems error={error} />
       {nodes.length > 0 && !hasBackupAlert(verdict) && <MissingBackups />}
+      {safeguardWarnings(verdict).map(({ fix, text }) => (
+        <Notice key={`${text} ${fix}`}>
+          <div className="row">
+            <p className="advice">Warning: {printable(text)}.</p>
+            <Command text={fix} />
+          </div>
+        </Notice>
+      ))}
       <div className="columns">
         <div className="stack">
           <Card

@@ -9,7 +9,6 @@ import { readEncryptionWarnings } from "../../shared/addresses/encryption.ts";
 import { damageText, machineDamage } from "../../shared/addresses/store-damage.ts";
 import { formatVerdict, isFailure, readOutage, readServers, readVerdict } from "../../shared/access/verdict.ts";
 import { painter } from "../../shared/colour.ts";
-import { channelWarnings } from "../../shared/access/failing-channels.ts";
 import { checkNodeEscapes } from "../../shared/doctor/escapes.ts";
 import { readAddressLine } from "../../admin/forecast/address.ts";
 import { formatLosses, readLosses } from "../../admin/forecast/losses.ts";
@@ -20,6 +19,7 @@ import { observe } from "../../lab/local/observe.ts";
 import { findCluster, readCluster } from "../../lab/local/state.ts";
 import { type ClusterStatus, statusOf } from "../../lab/local/status.ts";
 import { type Machine, formatMachines, readProjects } from "./overview.ts";
+import { formatSafeguards, safeguardLines } from "./safeguards.ts";
 import { isRunning, localVerdict } from "./verdict.ts";
 import { budgetWarnings } from "../../admin/users/budget.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
@@ -50,12 +50,13 @@ export function statusCommand(): Command {
       "after",
       "\nThe text form exits with 1 while an application is down, a second server runs on the data of a database,\nor the cluster does not respond.",
     );
-  withVerbose(command, "also show addresses, process IDs, and all that the loss of a node costs");
+  withVerbose(command, "also show addresses, process IDs, the safeguards, and all that the loss of a node costs");
   return withAccess(command).action(async (options: AccessOptions & { output?: string }) => {
     const isJson = options.output === "json";
     const print = ({ verdict, projects = "", notes = [] }: Health, status: object, machines: string): void => {
       if (isJson) return printLine(JSON.stringify({ ...status, health: verdict }, null, 2));
-      const paragraphs = [formatVerdict(verdict, painter(process.stdout)).join("\n"), projects, machines, ...notes];
+      const summary = formatVerdict(verdict, painter(process.stdout)).join("\n");
+      const paragraphs = [summary, projects, machines, isVerbose() ? formatSafeguards(verdict) : "", ...notes];
       printLine(paragraphs.flatMap((text) => text.trim() || []).join("\n\n"));
       if (isFailure(verdict)) process.exitCode = 1;
     };
@@ -102,8 +103,8 @@ export function statusCommand(): Command {
       // Throws for a user without access to the namespace.
       await client.resource(DEPLOYMENTS, namespace).list();
       const scope = `This covers project ${namespace}; only an administrator can see the servers and nodes.`;
-      const lines = [...(await channelWarnings(client, namespace)), ...(await verificationLines(client, namespace))];
       const verdict = await readVerdict(client, namespace);
+      const lines = [...safeguardLines(verdict), ...(await verificationLines(client, namespace))];
       const projects = verdict.state === "Unknown" ? "" : await readProjects(client, namespace);
       print({ verdict, projects, notes: [lines.join("\n")] }, {}, scope);
     });
@@ -115,19 +116,18 @@ async function withDetails(
   verdict: Verdict,
   servers: Parameters<typeof readLosses>[1],
 ): Promise<Health> {
-  const [projects, nodes, backups, channels, budgets, verifications, losses = []] = await Promise.all([
+  const [projects, nodes, backups, budgets, verifications, losses = []] = await Promise.all([
     // The states of the projects may be stale.
     verdict.state === "Unknown" ? "" : readProjects(client, undefined),
     client.resource<Node>(NODES).list(),
     hasBackupAlert(verdict) ? [] : backupWarnings(client),
-    channelWarnings(client),
     budgetWarnings(client),
     verificationLines(client),
     readLosses(client, servers),
   ]);
   const escapes = checkNodeEscapes(nodes.items).length > 0 ? [UNSAFE_RUNTIME] : [];
   const serious = losses.filter(({ cost }) => isVerbose() || (cost !== "a pause" && cost !== "nothing"));
-  const warnings = [...backups, ...channels, ...budgets, ...escapes, ...verifications];
+  const warnings = [...backups, ...safeguardLines(verdict), ...budgets, ...escapes, ...verifications];
   return { verdict, projects, notes: [formatLosses(serious), warnings.join("\n")] };
 }
 

@@ -2,11 +2,11 @@
 import { LEASES, type Lease, formatMicroTime } from "@trireme/api";
 import { hasCode, retryUntil, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { MOVE_LEASE } from "@trireme/contracts";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 
-export const MOVE_LEASE = "tri-move";
 /** A Lease that does not change for this long belongs to a command that was killed. No clocks are compared. */
 const DURATION_SECONDS = 15;
 const RENEW_MS = 2_000;

@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import { type ApiClient, discoverResources } from "@trireme/client";
 import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
+import { MOVE_LEASE } from "@trireme/contracts";
 import {
   asApplied,
   deletePulled,
@@ -33,7 +34,6 @@ import { type Target, nameOf } from "../../kubectl/objects/resolve.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { interruptible } from "../../shared/interrupt.ts";
-import { MOVE_LEASE } from "../move/lock.ts";
 import { claimOrigin } from "./origin.ts";
 import { follow, locatedProblem, submit } from "./release.ts";
 import { deleteFolderVolumes, describeKept } from "./storage.ts";

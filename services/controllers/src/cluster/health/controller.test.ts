@@ -1,14 +1,19 @@
 import {
+  CONFIGMAPS,
   DEPLOYMENTS,
+  HOST_LABEL,
   type HealthReport,
   type KubeObject,
   NAMESPACES,
   NODES,
   PODS,
   PROJECTS,
+  SERVICEACCOUNTS,
   SERVICES,
+  formatTime,
 } from "@trireme/api";
 import type { Demand } from "@trireme/bus";
+import { CREDENTIALS_PATH, EXPIRES_ANNOTATION, PROJECT_LABEL, USERS_NAMESPACE } from "@trireme/contracts";
 import { beforeEach, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { HealthController, type HealthSources } from "./controller.ts";
@@ -67,7 +72,8 @@ beforeEach(() => {
     return () => undefined;
   };
   const faults = { servedHosts: () => [], ingressFaults: () => [], isPending: () => isPending };
-  controller = new HealthController(cluster.context, { usage, certificates: () => [], watchEvidence, ...faults });
+  const sources = { usage, certificates: () => [], rollbackRefusal: () => undefined, watchEvidence };
+  controller = new HealthController(cluster.context, { ...sources, ...faults });
   controller.watch((key) => queued.push(key));
   cluster.put(NAMESPACES, { metadata: { name: "blog" } });
   cluster.put(NODES, { metadata: { name: "node1" }, status: READY } as KubeObject);
@@ -93,6 +99,41 @@ it("writes a report only when it changes, probes rarely, and deletes an empty re
   cluster.remove(PODS, "blog", "web-1");
   cluster.remove(DEPLOYMENTS, "blog", "web");
   expect(await run(2)).toBeUndefined();
+});
+
+it("alerts on the token of a project's user, and lists it once all servers can read the table", async () => {
+  const inDays = (days: number): string => formatTime(cluster.clock.now() + days * 86_400_000);
+  const putServer = (storageFormat: string): unknown => {
+    const metadata = { namespace: "kube-system", labels: { [HOST_LABEL]: "server" } };
+    return cluster.put(CONFIGMAPS, named("host", { data: { storageFormat } }, metadata));
+  };
+  for (const project of ["blog", "shop"]) {
+    const marks = { labels: { [PROJECT_LABEL]: project }, annotations: { [EXPIRES_ANNOTATION]: inDays(29) } };
+    const metadata = { namespace: USERS_NAMESPACE, creationTimestamp: inDays(-151), ...marks };
+    cluster.put(SERVICEACCOUNTS, named(project, {}, metadata));
+  }
+  putServer("8");
+  const report8 = await run(2);
+  expect([report8?.alerts, report8?.safeguards]).toMatchObject([[{ id: "token/blog" }], undefined]);
+  putServer("9");
+  expect((await run(2))?.safeguards).toMatchObject([{ id: "token/blog", state: "Expiring" }]);
+});
+
+it("alerts on a certificate that the API lists, also while a later request fails", async () => {
+  const expiresAt = cluster.clock.now() + 86_400_000;
+  const items = [{ kind: "certificate", id: "k", user: "admin", firstUsedAt: expiresAt - 365 * 86_400_000, expiresAt }];
+  const raw = async (_: string, path: string) => {
+    const code = path.startsWith(CREDENTIALS_PATH) ? Number(status) : 404;
+    return { status: code, headers: {}, body: Buffer.from(JSON.stringify({ items })) };
+  };
+  Object.assign(cluster.context.client, { raw });
+  cluster.put(NAMESPACES, { metadata: { name: "kube-system" } });
+  for (status of ["200", "503", "503"]) {
+    cluster.deliver();
+    await controller.reconcile("kube-system");
+    expect((cluster.list("healthreports")[0] as HealthReport).alerts).toMatchObject([{ id: "credential/k" }]);
+    cluster.clock.advance(61_000);
+  }
 });
 
 it("degrades an application whose published port is not open", async () => {

@@ -19,11 +19,16 @@ import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
 import {
+  HOST_LABEL,
+  type ListedCredential,
+  MOVE_LEASE,
   ORPHANED_FOLDERS,
+  PROJECT_LABEL,
   REJECTED_INGRESSES,
   SECOND_SERVERS,
   SETTINGS_CONFIGMAP,
   SET_ASIDE,
+  USERS_NAMESPACE,
   budgetOf,
   copyMarkOf,
   isMemberHeartbeat,
@@ -39,6 +44,7 @@ import {
   type ServerSample,
   decideReport,
 } from "@trireme/health";
+import { SAFEGUARDS_FORMAT } from "@trireme/pki";
 import {
   type ControllerContext,
   type Outcome,
@@ -48,6 +54,7 @@ import {
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { alertEvents } from "./alert-events.ts";
+import { CertificateSampler } from "./certificate-sampler.ts";
 import { Prober } from "./prober.ts";
 import { type FaultSources, loadsOf, routeFaultsOf, routesOf } from "./routes.ts";
 import { ServerSampler } from "./server-sampler.ts";
@@ -56,6 +63,7 @@ export interface HealthSources extends FaultSources {
   readonly usage: Pick<UsageCache, "demand" | "node" | "recentTraffic" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
   readonly servedHosts: (namespace: string) => readonly ServedHost[];
+  readonly rollbackRefusal: (namespace: string) => string | undefined;
   /** Passes the evidence of all machines to a listener, until the returned function is called. */
   readonly watchEvidence: (listener: (evidence: ReadonlyMap<string, Evidence>) => void) => () => void;
 }
@@ -75,6 +83,7 @@ export class HealthController implements ReconcilerSpec {
   private readonly sources: HealthSources;
   private readonly prober: Prober;
   private readonly servers: ServerSampler;
+  private readonly clientCertificates: CertificateSampler;
   private readonly startedAt: number;
   private readonly memories = new Map<string, Memory>();
   /** Cached until a node changes. */
@@ -87,6 +96,7 @@ export class HealthController implements ReconcilerSpec {
     this.sources = sources;
     this.prober = new Prober(context);
     this.servers = new ServerSampler(context);
+    this.clientCertificates = new CertificateSampler(context);
     this.startedAt = context.clock.now();
   }
 
@@ -108,12 +118,17 @@ export class HealthController implements ReconcilerSpec {
     };
     const markAll = (): void => [CLUSTER_NAMESPACE, ...this.memories.keys()].forEach((one) => mark(one));
     const { clones, cronJobs, daemonSets, deployments, healthReports, ingresses, jobs, pods, projects } = caches;
+    const { channels, services, statefulSets, warnings } = caches;
     const local = [clones, cronJobs, daemonSets, deployments, healthReports, ingresses, jobs, pods, projects];
     this.enqueue = enqueue;
     return combineSubscriptions(
-      ...[...local, caches.services, caches.statefulSets, caches.warnings].map((informer: Informer<KubeObject>) =>
+      ...[...local, channels, services, statefulSets, warnings].map((informer: Informer<KubeObject>) =>
         informer.onChange(({ object, old }) => isMemberHeartbeat(object, old) || mark(object.metadata.namespace)),
       ),
+      caches.leases.onChange(({ object: { metadata } }) => metadata.name === MOVE_LEASE && mark(metadata.namespace)),
+      caches.serviceAccounts.onChange(({ object: { metadata } }) => {
+        if (metadata.namespace === USERS_NAMESPACE) mark(metadata.labels?.[PROJECT_LABEL]);
+      }),
       // An autoscaler also writes each new reading.
       caches.autoscalers.onChange(({ object, old }) => {
         const outline = (one: typeof old): unknown => [one?.spec, one?.status?.conditions?.map(({ reason }) => reason)];
@@ -167,16 +182,19 @@ export class HealthController implements ReconcilerSpec {
       return void this.memories.delete(namespace);
     }
     const sample = namespace === CLUSTER_NAMESPACE ? await this.servers.sample() : undefined;
+    const clientCertificates = sample ? await this.clientCertificates.sample() : [];
     const previous = healthReports.get(namespace, namespace);
-    const facts = this.factsOf(namespace, sample);
+    const facts = this.factsOf(namespace, sample, clientCertificates);
     const { applications, memory, wakeAt, ...found } = decideReport(facts, previous, this.memories.get(namespace));
     // Copies of projects raise no alerts.
-    const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
+    const isCopy = copyMarkOf({ metadata }) !== undefined;
+    const alerts = isCopy ? [] : found.alerts;
+    const safeguards = isCopy || this.hasOldServer() ? [] : found.safeguards;
     this.memories.set(namespace, memory);
     const { certificates, probation } = found;
     const isSame = jsonEqual(
-      [applications, alerts, certificates],
-      [previous?.applications ?? [], previous?.alerts ?? [], previous?.certificates ?? []],
+      [applications, alerts, certificates, safeguards],
+      [previous?.applications ?? [], previous?.alerts ?? [], previous?.certificates ?? [], previous?.safeguards ?? []],
     );
     if (!isSame || !jsonEqual(probation, previous?.probation)) {
       const report = {
@@ -184,6 +202,7 @@ export class HealthController implements ReconcilerSpec {
         applications,
         alerts,
         ...(certificates.length > 0 && { certificates }),
+        ...(safeguards.length > 0 && { safeguards }),
         ...(probation && { probation }),
       };
       // The watch event of a conflicting write requeues the namespace.
@@ -198,6 +217,15 @@ export class HealthController implements ReconcilerSpec {
     return delayMs === Infinity ? undefined : { requeueAfterMs: Math.min(delayMs, 3_600_000) };
   }
 
+  /** Whether a server, running or not, cannot read the field `safeguards`. */
+  private hasOldServer(): boolean {
+    const records = this.context.caches.configMaps.list(CLUSTER_NAMESPACE);
+    return records.some(
+      ({ data, metadata }) =>
+        metadata.labels?.[HOST_LABEL] === "server" && Number(data?.["storageFormat"] ?? 0) < SAFEGUARDS_FORMAT,
+    );
+  }
+
   /** Records events only after the write, whose precondition shows that `previous` was not stale. */
   private async publish(report: HealthReport, previous: HealthReport | undefined): Promise<void> {
     await this.write(report);
@@ -210,13 +238,18 @@ export class HealthController implements ReconcilerSpec {
     const { name, resourceVersion } = report.metadata;
     const reports = this.context.client.resource<HealthReport>(HEALTHREPORTS, name);
     if (resourceVersion === undefined) return reports.create(report);
-    const isEmpty = report.applications?.length === 0 && report.alerts?.length === 0 && !report.certificates;
+    const { alerts, applications, certificates, safeguards } = report;
+    const isEmpty = [alerts, applications, certificates, safeguards].every((list) => !list?.length);
     return isEmpty ? reports.delete(name, { preconditions: { resourceVersion } }) : reports.update(report);
   }
 
-  private factsOf(namespace: string, sample: ServerSample | undefined): HealthFacts {
+  private factsOf(
+    namespace: string,
+    sample: ServerSample | undefined,
+    clientCertificates: readonly ListedCredential[],
+  ): HealthFacts {
     const { caches, clock } = this.context;
-    const { certificates, servedHosts, usage } = this.sources;
+    const { certificates, rollbackRefusal, servedHosts, usage } = this.sources;
     const { evidence, prober } = this;
     const list = <T extends KubeObject>(resource: Resource<T>, informer: Informer<T>): T[] =>
       informer.list(namespace).map((one) => (one.kind === resource.kind ? one : withKind(resource, one)));
@@ -248,6 +281,12 @@ export class HealthController implements ReconcilerSpec {
       project: caches.projects.get(namespace, namespace),
       backups: caches.backups.list(namespace),
       clones: caches.clones.list(namespace),
+      channels: caches.channels.list(namespace),
+      accounts: caches.serviceAccounts
+        .list(USERS_NAMESPACE)
+        .filter(({ metadata }) => metadata.labels?.[PROJECT_LABEL] === namespace),
+      moveLease: caches.leases.get(namespace, MOVE_LEASE),
+      rollbackRefusal: rollbackRefusal(namespace),
       autoscalers: caches.autoscalers.list(namespace),
       loads: loadsOf(caches, usage, namespace),
       routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
@@ -262,6 +301,7 @@ export class HealthController implements ReconcilerSpec {
         cluster: {
           servers: caches.endpointSlices.get("default", "kubernetes")?.endpoints ?? [],
           sample,
+          clientCertificates,
           disks: new Map(Array.from(nodes.keys(), (name) => [name, usage.node(name)?.disk])),
           backups: caches.backups.list(),
           volumes: caches.volumes.list().filter(({ spec }) => !isTerminating(spec.claimRef?.namespace)),

@@ -20,8 +20,8 @@ export class RollbackController implements ReconcilerSpec {
   readonly name = "rollback";
   readonly workers = 1;
   private readonly context: ControllerContext;
-  /** The release of each project whose rollback was refused, while the project has a probation. */
-  private readonly refused = new Map<string, string | undefined>();
+  /** The last refusal of each project, while the project has a probation. */
+  private readonly refused = new Map<string, { readonly release: string | undefined; readonly reason: string }>();
 
   constructor(context: ControllerContext) {
     this.context = context;
@@ -35,6 +35,12 @@ export class RollbackController implements ReconcilerSpec {
     });
   }
 
+  /** Returns why the release that is on probation is not rolled back, if that was refused. */
+  refusalOf(name: string): string | undefined {
+    const { reason, release } = this.refused.get(name) ?? {};
+    return release === this.context.caches.healthReports.get(name, name)?.probation?.release ? reason : undefined;
+  }
+
   async reconcile(name: string): Promise<void> {
     const { caches, events } = this.context;
     const { alert, failedService, release } = caches.healthReports.get(name, name)?.probation ?? {};
@@ -43,10 +49,10 @@ export class RollbackController implements ReconcilerSpec {
     if (!rollsBackOnErrors(caches.ingresses.list(name))) return;
     const { generation, revision, rollback } = project.status!.revisions!.at(-1)!;
     // Any later request prevails. The rollback is such a request too, so it is not repeated.
-    if (rollback || generation !== project.metadata.generation || this.refused.get(name) === release) return;
+    if (rollback || generation !== project.metadata.generation || this.refusalOf(name) !== undefined) return;
     const refusal = await this.rollBack(project, failedService);
     if (refusal === undefined) return;
-    this.refused.set(name, release);
+    this.refused.set(name, { release, reason: refusal });
     events.warning(project, "RollbackRefused", `revision ${revision} is not rolled back: ${refusal}`);
   }
 

@@ -345,11 +345,13 @@ it("finds the Secrets of a large version in linear time", () => {
   expect(process.threadCpuUsage(start).user / 1000).toBeLessThan(500);
 });
 
-it("schedules a verification once it is due, alone, and where there is room", () => {
+it("schedules a verification once it is due, alone, and where there is memory, also on 2 GB with a full disk", () => {
   const project = (ageMs: number): Project => ({ metadata: { name: "blog", creationTimestamp: ago(ageMs) }, spec: {} });
-  const nodes = (usedBytes: number, memoryBytes: number) => {
-    const sample = { memoryBytes, pods: { "blog/db": { memoryBytes: 100 } }, disk: { usedBytes, capacityBytes: 1000 } };
-    return [{ name: "n1", memory: 1000, sample }] as unknown as Scheduling["nodes"];
+  // A server of 2 GB, in MiB, whose disk is 84 % full.
+  const nodes = (ofOtherPods: number, memoryBytes: number) => {
+    const pods = { "blog/db": { memoryBytes: 350 }, "shop/db": { memoryBytes: ofOtherPods } };
+    const sample = { memoryBytes, pods, disk: { usedBytes: 840, capacityBytes: 1000 } };
+    return [{ name: "n1", capacity: 1960, allocatable: 910, sample }] as unknown as Scheduling["nodes"];
   };
   const done = (ageMs: number) =>
     cloneOf({ verify: true }, { phase: "Verified", completionTime: ago(ageMs) }, "c", ageMs);
@@ -359,7 +361,7 @@ it("schedules a verification once it is due, alone, and where there is room", ()
       projects: [project(30 * DAY)],
       clones: [],
       volumes,
-      nodes: nodes(0, 0),
+      nodes: nodes(100, 1000),
       days: 7,
       now: NOW,
       ...change,
@@ -371,8 +373,8 @@ it("schedules a verification once it is due, alone, and where there is room", ()
     { clones: [done(6 * DAY)] },
     { clones: [running, done(7 * DAY + HOUR)] },
     { volumes: [] },
-    { nodes: nodes(700, 0) },
-    { nodes: nodes(0, 700) },
+    { nodes: nodes(200, 1100) },
+    { nodes: nodes(100, 1500) },
   ])
     expect(next(change), JSON.stringify(change)).toBeUndefined();
 

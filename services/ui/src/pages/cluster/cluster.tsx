@@ -4,7 +4,7 @@ import { describeDenial, useCan } from "../../api/access.ts";
 import { useCluster } from "../../api/records.ts";
 import { Empty, Loading, Notice, Page, Problems, Tabs } from "../../components/page.tsx";
 import { Notifications } from "../notifications/channels.tsx";
-import { Actors, AuditLog, Backups, Certificates, Users } from "./lists.tsx";
+import { Actors, AuditLog, Backups, Certificates, Safeguards, Users } from "./lists.tsx";
 import { Servers, useTransitions } from "./servers.tsx";
 
 const POLL_MS = 500;
@@ -18,6 +18,7 @@ export function ClusterPage({ tab = "servers" }: { tab?: string }) {
     ["Servers", "tri status", <Servers servers={servers} transitions={transitions} />],
     ["Certificates", "tri doctor", <Certificates servers={servers} />],
     ["Backups", "tri backup status", <Backups />],
+    ["Safeguards", "tri status --verbose", <Safeguards />],
     ["Notifications", "tri notify list", <Notifications />],
     ["Users", "tri user list", <Users />],
     ["Audit", "tri cluster audit", <AuditLog />],

@@ -15,10 +15,11 @@ import {
   isRefusal,
   snapshotsOf,
 } from "@trireme/contracts";
+import { verdictOf } from "@trireme/health";
 import { type ReactNode, useState } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
-import { useList } from "../../api/lists.ts";
+import { useList, useReports } from "../../api/lists.ts";
 import { useNow } from "../../api/store.ts";
 import { Age, Checkbox, Command, Empty, Loading, Notice, Problems, Search } from "../../components/page.tsx";
 import { StatusLabel } from "../../components/status.tsx";
@@ -172,6 +173,33 @@ export function Backups() {
         ]}
       />
     </>
+  );
+}
+
+const SAFEGUARD_TONES = { Active: "ok", Expiring: "warning", Lapsed: "failed", Off: "idle" } as const;
+
+export function Safeguards() {
+  const { doubt, items, state } = useReports();
+  if (state === "loading") return <Loading />;
+  const rows = (verdictOf(items).safeguards ?? []).map((one) => ({ ...one, key: `${one.namespace}/${one.id}` }));
+  type Row = (typeof rows)[number];
+  const timeOf = (text = ""): number => Date.parse(text) || 0;
+  const label = (row: Row) => <StatusLabel status={{ tone: SAFEGUARD_TONES[row.state], label: row.state }} />;
+  const success = (row: Row) => row.lastSuccessTime && <Age of={timeOf(row.lastSuccessTime)} ago />;
+  const expiry = (row: Row) => row.expiryTime && <Expiry time={timeOf(row.expiryTime)} warnMs={0} />;
+  return (
+    <Listing
+      label="Safeguards"
+      rows={rows}
+      empty={<Empty title={doubt === undefined ? "No safeguard is listed yet" : `Unknown: ${doubt}`} />}
+      columns={[
+        ["Safeguard", ({ subject }) => printable(subject)],
+        ["Namespace", ({ namespace }) => namespace, { className: "optional" }],
+        ["State", (row) => row.state, { width: "8rem", cell: label }],
+        ["Last success", (row) => timeOf(row.lastSuccessTime), { width: "9rem", className: "optional", cell: success }],
+        ["Expires", (row) => timeOf(row.expiryTime), { width: "8rem", className: "optional", cell: expiry }],
+      ]}
+    />
   );
 }
 
