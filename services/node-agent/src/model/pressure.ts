@@ -49,11 +49,14 @@ export function shortagesOf(thresholds: readonly EvictionThreshold[], signals: S
 /** Room that suffices to start a pod, whatever the threshold is. */
 const START_BYTES = 512 * 1024 * 1024;
 
+/** Returns the part of an eviction threshold below which no pod starts. */
+export const roomToStart = (threshold: number): number => Math.min(threshold / 5, START_BYTES);
+
 export const isOfDisk = ({ signal }: Shortage): boolean => PRESSURES[signal] === "DiskPressure";
 
 /** Whether a shortage of the disk keeps new pods away. Before that, an update would stop a database for nothing. */
 export const fillsDisk = (shortage: Shortage): boolean =>
-  isOfDisk(shortage) && shortage.available < Math.min(shortage.threshold / 5, START_BYTES);
+  isOfDisk(shortage) && shortage.available < roomToStart(shortage.threshold);
 
 /**
  * Returns the pressure conditions to report. To prevent flapping, a condition stays set for `transitionMs` after its

@@ -1,67 +1,76 @@
+/** Decides which images a node may delete. Pure. */
 import { type Pod, podImages } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
 import { referenceOf, repositoryOf } from "@trireme/contracts";
 import { volumeImagesOf } from "../../model/containers.ts";
+import type { Removable } from "../../model/room.ts";
+import { spaceFor } from "./manifest.ts";
 import type { PullRecord } from "./pull-records.ts";
 
-/** Kubelet's image GC thresholds: collection starts when disk usage reaches HIGH and stops below LOW. */
-const HIGH = 0.85;
-const LOW = 0.8;
-/** Minimum time to keep an image after its last use, since the container may not have been created yet. */
+/** A container may not have been created yet, and the runtime lists a new image before its names. */
 const MIN_AGE_MS = 120_000;
+/** An image that a pod has requested from its registry within this time is no garbage: a CronJob may run it. */
+const IDLE_MS = 24 * 3600_000;
 
-/** An image that may be removed. */
-export interface CollectableImage {
-  readonly id: string;
-  /** Repo digest with which the image can be pulled again. Undefined for a dangling or spare image. */
-  readonly name: string | undefined;
-  readonly bytes: bigint;
-}
-
-/** Returns how many bytes to free: 0 if the usage is below the threshold. */
-export function bytesToFree(
-  { total, free }: { readonly total: number; readonly free: number },
-  threshold: "high" | "low" = "high",
-): number {
-  if (total === 0 || total - free < total * (threshold === "high" ? HIGH : LOW)) return 0;
-  return Math.ceil(total * (1 - LOW) - free);
-}
-
-/**
- * Returns the unused images that are dangling or were pulled by the agent, least recently used first. The spare images
- * follow, since no registry has them.
- */
-export function collectableImages(state: {
+/** The images of a node, and all that refers to them. */
+export interface ImageState {
   readonly images: readonly Image[];
   readonly containers: readonly Container[];
+  /** The pods that are bound to the node. */
   readonly pods: readonly Pod[];
   /** Names of listed images. Only the spare ones are collected: other nodes may need to copy the rest from this node. */
   readonly pushed: Iterable<string>;
-  /** Oldest first. */
+  /** The listed names that only older revisions use, oldest first. */
   readonly spare: readonly string[];
+  /** Returns the ID of a listed name's content. The node may have that content without the name. */
+  readonly idOf: (name: string) => string | undefined;
+  /** Whether the image with this ID has ever been listed. */
+  readonly wasListed: (id: string) => boolean;
+  /** Returns undefined for an image that the agent has not pulled. */
   readonly recordOf: (id: string) => PullRecord | undefined;
+  /** By ID, since when each result has had `isOrphan`. Empty while the list may be incomplete. */
+  readonly orphanedAt: ReadonlyMap<string, number>;
   readonly now: number;
-}): readonly CollectableImage[] {
+}
+
+/** An image that may be removed. Its kind is `Garbage`, `UnusedImage` or `SpareImage`. */
+export interface CollectableImage extends Removable {
+  readonly id: string;
+  /** The repo digest of a pulled image, which may be removed only while its registry returns it. */
+  readonly name: string | undefined;
+  /** Whether it has lost its last name or its last revision. It becomes garbage if it stays so. */
+  readonly isOrphan: boolean;
+}
+
+/**
+ * Returns the unused images that have no name or were pulled by the agent, least recently used first. The spare images
+ * follow, since no registry may have them.
+ */
+export function collectableImages(state: ImageState): readonly CollectableImage[] {
+  const { idOf, now, orphanedAt, spare } = state;
   const needed = new Set(
     state.containers.flatMap((one) => [one.imageRef, one.image?.image ?? "", ...volumeImagesOf(one)]),
   );
-  for (const name of state.pushed) if (!state.spare.includes(name)) needed.add(name);
-  for (const image of state.pods.flatMap(podImages)) needed.add(referenceOf(image));
+  const requested = state.pods.flatMap(podImages).flatMap((image) => [image, referenceOf(image)]);
+  const held = [...state.pushed].filter((name) => !spare.includes(name));
+  for (const name of [...requested, ...held]) needed.add(name).add(idOf(name) ?? name);
   const found: (CollectableImage & { readonly rank: number; readonly usedAt: number })[] = [];
   for (const { id, pinned, repoDigests, repoTags, size } of state.images) {
     if (pinned || [id, ...repoTags, ...repoDigests].some((one) => needed.has(one))) continue;
-    const rank = Math.max(-1, ...repoTags.map((one) => state.spare.indexOf(one)));
-    const names = [...repoTags, ...repoDigests].filter((one) => !state.spare.includes(one));
-    if (names.length === 0) {
-      found.push({ id, name: undefined, bytes: size, rank, usedAt: 0 });
-      continue;
-    }
-    const record = state.recordOf(id);
+    const rank = spare.findLastIndex((one) => repoTags.includes(one) || idOf(one) === id);
+    const names = [...repoTags, ...repoDigests].filter((one) => !spare.includes(one));
     const [name] = repoDigests;
-    if (record === undefined || name === undefined || state.now - record.usedAt < MIN_AGE_MS) continue;
-    // A name with no pull record for its repository means that the image was loaded manually, so keep it.
-    if (!names.every((one) => record.access.has(repositoryOf(one)))) continue;
-    found.push({ id, name, bytes: size, rank, usedAt: record.usedAt });
+    const record = names.length === 0 ? undefined : state.recordOf(id);
+    if (names.length > 0) {
+      if (record === undefined || name === undefined || now - record.usedAt < MIN_AGE_MS) continue;
+      // A name with no pull record for its repository means that the image was loaded manually, so keep it.
+      if (!names.every((one) => record.access.has(repositoryOf(one)))) continue;
+    }
+    const isOrphan = rank < 0 && (record === undefined || (state.wasListed(id) && now - record.usedAt >= IDLE_MS));
+    const isGarbage = isOrphan && now - (orphanedAt.get(id) ?? now) >= MIN_AGE_MS;
+    const kind = isGarbage ? "Garbage" : rank < 0 ? "UnusedImage" : "SpareImage";
+    const bytes = spaceFor([{ size: Number(size) }]);
+    found.push({ kind, id, name, bytes, isOrphan, rank, usedAt: record?.usedAt ?? 0 });
   }
   return found.toSorted((a, b) => a.rank - b.rank || a.usedAt - b.usedAt);
 }
