@@ -11,3 +11,10 @@ it.each([
     healthy,
   });
 });
+
+it.each(["DiskPressure", "ImagesMissing"])("the fix of %s shows what fills the disk", (type) => {
+  const conditions = ["Ready", type].map((one) => ({ type: one, status: "True" }));
+  expect(diagnoseNode({ kind: "Node", metadata: { name: "node1" }, status: { conditions } })).toMatchObject({
+    fixes: [{ command: "tri top nodes node1 --disk" }],
+  });
+});

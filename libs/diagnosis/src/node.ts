@@ -1,5 +1,5 @@
 import { type Node, findCondition } from "@trireme/api";
-import { IMAGES_MISSING, ADDRESS_HOLDER } from "@trireme/contracts";
+import { IMAGES_MISSING, ADDRESS_HOLDER, diskCommand } from "@trireme/contracts";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { sh } from "./fixes.ts";
 
@@ -30,7 +30,7 @@ export function diagnoseNode(node: Node): Diagnosis {
   if (pressure !== undefined) {
     const fixes = [
       pressure.type === "DiskPressure" || pressure.type === IMAGES_MISSING
-        ? { description: "Find the volumes that use the most", command: "tri volume ls" }
+        ? { description: "See what fills the disk", command: diskCommand(name) }
         : { description: "Find the pods that use the most", command: "tri top pods -A" },
     ];
     return problem(node, `reports ${pressure.type}: ${pressure.message}`, { fixes });

@@ -1,6 +1,6 @@
 /** The findings from the monitors of all machines: disks, clocks, processes, and the paths between nodes. */
 import { type Alert, NODE_LEASE_MS } from "@trireme/api";
-import type { DiskFault, MachineStatus } from "@trireme/contracts";
+import { type DiskFault, type MachineStatus, diskCommand } from "@trireme/contracts";
 import type { ClusterFacts, Context, Evidence, Finding } from "./facts.ts";
 import { isLost } from "./pod.ts";
 import { listed } from "./text.ts";
@@ -59,7 +59,7 @@ export function statusFindings(name: string, { disk, down, restarting }: Machine
   const findings: Finding[] = [];
   if (disk !== undefined) {
     const [state, result] = DISK_TEXTS[disk.fault];
-    const cleanUp = isNode ? "tri volume ls" : `free space on the disk of ${name}`;
+    const cleanUp = isNode ? diskCommand(name) : `free space on the disk of ${name}`;
     const repair = `switch ${name} off if other machines can take over, and repair its disk`;
     findings.push({
       id: `disk/${name}`,

@@ -5,6 +5,7 @@ import {
   HOOK_FAILED,
   IMAGES_MISSING,
   clusterSettings,
+  diskCommand,
   electsHolder,
   holderConditionOf,
   isShuttingDown,
@@ -145,7 +146,7 @@ function diskFinding(
       severity: pressure ? "Critical" : "Warning",
       summary: `the disk of ${name} is ${isFull ? "full" : "almost full"}`,
       reason: isFull ? "no new pod starts on it" : "little space is left for volumes, images and logs",
-      fix: "tri volume ls",
+      fix: diskCommand(name),
       delayMs: DELAY_MS.disk,
     },
   ];

@@ -127,9 +127,7 @@ describe.concurrent("faults of projects", LONG, () => {
     const { bavail, bsize } = statfsSync(disk);
     await must("fallocate", ["-l", String(bavail * bsize - 2 ** 24), file]);
     const incident = await reported("kube-system/disk/node3", /the disk of node3 is full since/);
-    await eventually("the volume is measured again", async () =>
-      expect(await type(incident.fix)).toMatch(/^archive +data .*node3.* \d[.\d]* GB /m),
-    );
+    expect(await type(incident.fix)).toMatch(/^node3 .* \d[.\d]* GB +volume archive\/data$/m);
     rmSync(file);
     await onCall.resolved(incident);
   });

@@ -10,9 +10,12 @@ import {
   parseQuantity,
 } from "@trireme/api";
 import { errorFrom, sleep } from "@trireme/base";
+import { requestJson } from "@trireme/client";
+import { DISK_USAGE_PATH, type DiskUsage } from "@trireme/contracts";
 import { Command, Option } from "commander";
-import { isTerminal } from "../../shared/colour.ts";
+import { isTerminal, plainLine } from "../../shared/colour.ts";
 import { cliError } from "../../shared/errors/problem.ts";
+import { formatBytes } from "../../shared/progress.ts";
 import { MAX_FAILURES, isTransient } from "../../kubectl/objects/follow.ts";
 import { type OutputOptions, formatObjects, formatRows, isTable, outputOption } from "../../kubectl/objects/output.ts";
 import { type Target, selectPods } from "../../kubectl/objects/resolve.ts";
@@ -20,10 +23,13 @@ import { type Scope, listIn, needsNamespaceColumn } from "../../kubectl/objects/
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 const REFRESH_MS = 2000;
+/** A node reads all of its folders. */
+const DISK_TIMEOUT_MS = 600_000;
 const UNKNOWN = "<unknown>";
 
 interface TopOptions extends ScopeOptions, OutputOptions {
   readonly containers?: boolean;
+  readonly disk?: boolean;
   readonly sortBy?: keyof Usage;
   readonly stream: boolean;
 }
@@ -46,6 +52,7 @@ export function topCommand(): Command {
     .description("show the CPU and memory usage of pods or nodes, live on a terminal")
     .argument("[names...]", "[pods] [SERVICE or POD...], or nodes [NODE...]")
     .option("--containers", "one row for each container")
+    .addOption(new Option("--disk", "with nodes, show what fills their disks").conflicts(["containers", "sortBy", "output"]))
     .addOption(new Option("--sort-by <resource>", "highest usage first").choices(["cpu", "memory"]))
     .option("--no-stream", "print once, even on a terminal")
     .option("--no-headers", "omit the header of the table")
@@ -53,10 +60,11 @@ export function topCommand(): Command {
   return withScope(command, { all: true, selector: true }).action((words: string[], options: TopOptions) =>
     inScope(options, async (scope) => {
       const [first = "", ...rest] = words;
+      const isNodes = /^(?:no|nodes?)$/.test(first);
+      if (options.disk && !isNodes) throw cliError("usage", "--disk needs nodes", { fix: "run `tri top nodes --disk`" });
+      if (options.disk) return showDisks(scope, rest, options);
       const sample = (): Promise<Sample> =>
-        /^(?:no|nodes?)$/.test(first)
-          ? sampleNodes(scope, rest)
-          : samplePods(scope, /^(?:po|pods?)$/.test(first) ? rest : words, options);
+        isNodes ? sampleNodes(scope, rest) : samplePods(scope, /^(?:po|pods?)$/.test(first) ? rest : words, options);
       const render = async (): Promise<string> => format(await sample(), options);
       if (options.stream && isTable(options.output) && isTerminal(process.stdout)) await showLive(render);
       else process.stdout.write(await render());
@@ -90,12 +98,35 @@ async function samplePods(scope: Scope, words: readonly string[], { containers }
   };
 }
 
-async function sampleNodes(scope: Scope, names: readonly string[]): Promise<Sample> {
-  const [nodes, metrics] = await Promise.all([listIn<Node>(scope, NODES), listIn<NodeMetrics>(scope, NODE_METRICS)]);
+/** Returns the nodes with these names, or all. */
+async function selectNodes(scope: Scope, names: readonly string[]): Promise<Node[]> {
+  const nodes = await listIn<Node>(scope, NODES);
   const missing = names.find((name) => !nodes.some(({ metadata }) => metadata.name === name));
   if (missing !== undefined) throw cliError("not-found", `nodes "${missing}" not found`);
+  return nodes.filter(({ metadata }) => names.length === 0 || names.includes(metadata.name));
+}
+
+/** Shows the nodes that respond, and then throws the error of the first that does not. */
+async function showDisks(scope: Scope, names: readonly string[], options: TopOptions): Promise<void> {
+  const rowsOf = async ({ metadata: { name } }: Node): Promise<string[][]> => {
+    const url = `/api/v1/nodes/${name}/proxy${DISK_USAGE_PATH}`;
+    const disks = (await requestJson(scope.client, "GET", url, { timeoutMs: DISK_TIMEOUT_MS })) as DiskUsage[];
+    return disks.flatMap(({ contents, freeBytes, path }) =>
+      [...contents, { name: "free", bytes: freeBytes }].map((one) =>
+        [name, path, formatBytes(one.bytes), one.name].map((cell) => plainLine(cell)),
+      ),
+    );
+  };
+  const results = await Promise.allSettled((await selectNodes(scope, names)).map(rowsOf));
+  const rows = results.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
+  if (rows.length > 0) process.stdout.write(formatRows([["NODE", "DISK", "SIZE", "CONTENT"], ...rows], options));
+  for (const one of results) if (one.status === "rejected") throw one.reason;
+}
+
+async function sampleNodes(scope: Scope, names: readonly string[]): Promise<Sample> {
+  const [nodes, metrics] = await Promise.all([selectNodes(scope, names), listIn<NodeMetrics>(scope, NODE_METRICS)]);
   const isWanted = ({ metadata }: Target["object"]): boolean => names.length === 0 || names.includes(metadata.name);
-  const rows = nodes.filter(isWanted).map(({ metadata: { name }, status }) => {
+  const rows = nodes.map(({ metadata: { name }, status }) => {
     const usage = sum(metrics.filter(({ metadata }) => metadata.name === name).map((one) => one.usage));
     const total = sum([status?.allocatable]);
     const share = (of: keyof Usage): string =>

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
+import { DISK_USAGE_PATH } from "@trireme/contracts";
 import type { Page, Registry } from "@trireme/telemetry";
 import type { CgroupPaths } from "../../runtime/pod-cgroups.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
@@ -9,6 +10,7 @@ import { machineCounters } from "../../runtime/usage/cgroup-files.ts";
 import type { Volumes } from "../../storage/volumes/volumes.ts";
 import type { TrafficReader } from "../../traffic/ingress/traffic-reader.ts";
 import { type MachineSize, type PodInterfaces, renderCadvisor } from "./cadvisor.ts";
+import { type DiskSources, diskPage } from "./disk-page.ts";
 import { type MeasuredContainer, UsageReader, podInterfaces } from "./measured.ts";
 import { renderProbes } from "./probe-page.ts";
 import { renderResource } from "./resource.ts";
@@ -28,6 +30,7 @@ export interface PageSources {
   readonly traffic: Pick<TrafficReader, "totals">;
   readonly machine: MachineSize;
   readonly cgroups: CgroupPaths;
+  readonly disk: DiskSources;
   /** Milliseconds since the epoch. */
   readonly now: () => number;
 }
@@ -60,6 +63,7 @@ export function agentPages(sources: PageSources): ReadonlyMap<string, Page> {
       async () =>
         renderSummary(node, usage.read(), readMachineUsage(), now(), await measureVolumes(volumes, pods.list())),
     ],
+    [DISK_USAGE_PATH, diskPage(sources.disk)],
     ["/pods", async () => JSON.stringify({ kind: "PodList", apiVersion: "v1", metadata: {}, items: pods.list() })],
   ]);
 }
