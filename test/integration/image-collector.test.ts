@@ -3,7 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { ManualClock } from "@trireme/base";
 import { createCri } from "@trireme/cri";
-import { ImageCollector, PullRecords } from "@trireme/node-agent";
+import { DiskOwner, ImageCollector, PullRecords } from "@trireme/node-agent";
 import { StateFile } from "@trireme/system";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -58,6 +58,11 @@ describe("image garbage collection", () => {
     let free = 14;
     const events: string[] = [];
     const record = (_: unknown, reason: string): void => void events.push(reason);
+    const disk: DiskOwner = new DiskOwner({
+      stocks: () => [collector.stock],
+      readDisk: async () => ({ total: 100, free, reserve: 10 }),
+      log: silentLogger,
+    });
     const collector = new ImageCollector({
       cri: {
         ...cri,
@@ -67,15 +72,17 @@ describe("image garbage collection", () => {
           }),
       },
       records,
-      pushed: { names: () => [], spare: () => [] },
-      settings: { current: { "nodes.eviction-hard": "nodefs.available<10%" } },
+      pushed: { names: () => [], spare: () => [], ids: async () => new Map(), wasListed: async () => false, hasSynced: true },
+      disk,
       pods: () => [{ metadata: { name: "p" }, spec: { containers: [{ name: "c", image: used }] } }],
       node: () => ({ metadata: { name: "n1" } }),
-      readDisk: async () => ({ total: 100, free }),
       events: { normal: record, warning: record },
       clock,
       log: silentLogger,
     });
+    collector.start();
+    // The test runs each check itself.
+    collector.stop();
     // Two images must be removed to get from 86 % below 80 %.
     await collector.collect();
     expect(await names()).toEqual(before.filter((name) => name !== old && name !== fresh));
@@ -85,6 +92,18 @@ describe("image garbage collection", () => {
     await collector.collect();
     expect(await names()).toContain(last);
     await expect(collector.checkRoom(7)).rejects.toThrow('does not fit on the disk of node "n1"');
+
+    // A replaced image has no name. It goes although the disk has room, once a second check finds it so.
+    await load("local.test/replaced:1");
+    await expect.poll(names).toContain("local.test/replaced:1");
+    const { id: replaced } = (await cri.imageStatus("local.test/replaced:1"))!;
+    host.ctr("images", "rm", "local.test/replaced:1");
+    await expect.poll(async () => (await cri.imageStatus(replaced))?.repoTags).toEqual([]);
+    await collector.collect();
+    expect(await cri.imageStatus(replaced)).toBeDefined();
+    clock.advance(300_000);
+    await collector.collect();
+    expect(await cri.imageStatus(replaced)).toBeUndefined();
 
     // With the registry down, the image could not be pulled again, so it must be kept.
     await registry.stop();

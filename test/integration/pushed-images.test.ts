@@ -59,6 +59,7 @@ describe("pushed images", () => {
         return listed;
       },
       spare: [],
+      hasSynced: true,
       start: (onChange: () => void) => void listeners.push(onChange),
       stop: () => undefined,
       confirmRemoval: async (name: string) => !listed.has(name),
@@ -150,6 +151,12 @@ describe("pushed images", () => {
     // A node that joins later needs the index too.
     await other.store.collectGarbage();
     expect(await other.store.info(digest)).toMatchObject({ size: index.length });
+    // The collector finds the image of a name by its content, and no image for content that the node lacks.
+    const before = [...listed];
+    setList([...before, ["absent", digestOf(Buffer.from("absent"))]]);
+    expect(await other.images.ids()).toEqual(new Map([NAME, name].map((one) => [one, digestOf(config)])));
+    expect(await other.images.wasListed(digestOf(config))).toBe(true);
+    setList(before);
   });
 
   it("refuses a pulled image whose configuration names layers that its manifest lacks", async () => {

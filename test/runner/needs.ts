@@ -47,6 +47,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],
   "libs/machine/src/restic.component.test.ts": ["restic"],
   "libs/machine/src/unchanged-files.component.test.ts": ["restic"],
+  "services/node-agent/src/disk.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/phases.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/settle.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/driver-volumes.component.test.ts": ["containers", "mount", "rsync"],

@@ -148,7 +148,7 @@ export class Agent {
       permit: (pod) => this.permit(pod),
       tenants: this.tenants,
       projectOf,
-      discardVolumes: (isEnough) => this.data.discard(isEnough),
+      stocks: () => this.data.stocks,
       departure: () => this.data.departure,
       plugins: this.volumeManager.plugins,
       config,
@@ -169,7 +169,8 @@ export class Agent {
     this.network = new Network({ ...shared, ...own, lostNodes: this.lostNodes, archive: this.kubelet.archive });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
-    const fits = (bytes: number): Promise<boolean> => hasRoom(dir, settings.current, bytes);
+    const fits = async (bytes: number): Promise<boolean> =>
+      (await this.kubelet.disk.makeRoom(dir, bytes, "copy")) && hasRoom(dir, settings.current, bytes);
     const { cluster } = this;
     this.repositories = createRepositories({ ...shared, node, dir, tls, cluster, settings, hasRoom: fits });
     this.data = this.createData();
@@ -337,6 +338,7 @@ export class Agent {
       node: config.name,
       dir: config.dir,
       settings: kubelet.settings,
+      disk: kubelet.disk,
       volumes: kubelet.volumes,
       cgroups: kubelet.cgroups,
       pauses: kubelet.pauses,
@@ -397,9 +399,9 @@ export class Agent {
 
   private createMetricsServer(registry: Registry, proxy: Registry): MetricsServer {
     const { log } = this;
-    const { name } = this.config;
+    const { dir, name } = this.config;
     const { client, informers, tls } = this.cluster;
-    const { cgroups, index, prober, volumes } = this.kubelet;
+    const { cgroups, index, prober, settings, volumes } = this.kubelet;
     const machine = { cpus: availableParallelism(), memoryBytes: totalmem() };
     const { pods } = informers;
     registerGauges(registry, name, index, tls, clock);
@@ -419,6 +421,7 @@ export class Agent {
         traffic: this.network.traffic,
         machine,
         cgroups,
+        disk: { dir, volumes: informers.volumes, repository: () => settings.current["backup.repository"] },
         now: () => clock.now(),
       }),
       problems: () => (this.isReady ? [] : ["not ready yet"]),

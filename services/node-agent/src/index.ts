@@ -20,6 +20,7 @@ export { Tunnels } from "./traffic/network/tunnels.ts";
 export { wireguardKey } from "./traffic/network/wireguard.ts";
 export { Announcer } from "./traffic/network/announcer.ts";
 export { containerConfig, sandboxConfig } from "./model/spec/cri-config.ts";
+export { DiskOwner } from "./runtime/disk-owner.ts";
 export { RuntimeRepair } from "./runtime/runtime-repair.ts";
 export { sandboxSeccompFile } from "./runtime/sandbox-seccomp.ts";
 export { PolicyEnforcer, type PolicyEnforcerOptions } from "./traffic/policy/enforcer.ts";

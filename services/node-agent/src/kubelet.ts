@@ -14,14 +14,15 @@ import type { AgentConfig } from "./config.ts";
 import type { Drainer } from "./traffic/drain/drainer.ts";
 import { EvictionManager, type EvictionManagerOptions } from "./node/eviction/eviction-manager.ts";
 import { PodUsage } from "./node/eviction/pod-usage.ts";
-import { readSignals } from "./node/eviction/signals.ts";
+import { readDisk, readSignals } from "./node/eviction/signals.ts";
 import { bundledImage } from "./pods/images/bundled-image.ts";
-import { ImageCollector } from "./pods/images/image-collector.ts";
+import { ImageCollector, type ImageCollectorOptions } from "./pods/images/image-collector.ts";
 import { ImagePuller } from "./pods/images/image-puller.ts";
 import type { PushedImages } from "./pods/images/pushed-images.ts";
 import { PullRecords } from "./pods/images/pull-records.ts";
 import { type SecretReader, nodeCredentials } from "./pods/images/pull-secrets.ts";
 import { writeRegistryConfig } from "./pods/images/registry-config.ts";
+import { DiskOwner, type Stock } from "./runtime/disk-owner.ts";
 import { LogFiles } from "./runtime/logs/log-files.ts";
 import { LogRotation } from "./runtime/logs/rotation.ts";
 import type { AgentMetrics } from "./metrics.ts";
@@ -110,11 +111,11 @@ export interface KubeletOptions extends Pick<NodeShutdownOptions, "departure"> {
   readonly plugins?: readonly VolumePlugin[];
   readonly cri: Cri;
   readonly drainer: Pick<Drainer, "drain">;
-  readonly images: Pick<PushedImages, "includes" | "names" | "problem" | "provide" | "spare">;
+  readonly images: Pick<PushedImages, "includes" | "problem" | "provide"> & ImageCollectorOptions["pushed"];
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
-  /** Removes the data of deleted claims until `isEnough` returns true. */
-  readonly discardVolumes?: (isEnough: () => Promise<boolean>) => Promise<void>;
+  /** Returns what the owner of the disk may delete besides images and logs. */
+  readonly stocks?: () => readonly Stock[];
   /** Throws if fencing or the disk budget forbids the start of the pod's containers. */
   readonly permit?: (pod: Pod) => Promise<void>;
   readonly actors: Pick<ActorSystem, "spawn">;
@@ -135,6 +136,7 @@ export class Kubelet {
   readonly pauses: PodPauses;
   readonly puller: ImagePuller;
   readonly collector: ImageCollector;
+  readonly disk: DiskOwner;
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
   readonly cgroups: PodCgroups;
@@ -184,14 +186,13 @@ export class Kubelet {
     this.commands = { ...cri, execSync: guardedExec(options, kills) };
     this.content = new ContentStore(config.criSocket);
     this.puller = this.createPuller();
-    this.collector = new ImageCollector({
-      ...options,
-      records: this.pullRecords,
-      pushed: options.images,
-      settings: this.settings,
-      pods: () => api.pods.list(),
-      node: () => api.nodes.get("", name),
+    this.disk = new DiskOwner({
+      stocks: () => [this.collector.stock, this.archive.stock(), ...(options.stocks?.() ?? [])],
+      readDisk: (path) => readDisk(path, this.settings.current),
+      log,
     });
+    const sources = { records: this.pullRecords, pushed: options.images, disk: this.disk };
+    this.collector = new ImageCollector({ ...options, ...this.subjects(), ...sources });
     this.volumes = new Volumes({
       ...api,
       root: join(dir, "volumes"),
@@ -258,6 +259,7 @@ export class Kubelet {
       nodeCredentials: (image) => nodeCredentials(join(config.dir, "docker-config.json"), image, log),
       records: this.pullRecords,
       pushed: images,
+      makeRoom: () => this.collector.makeRoomForPull(),
       bundled: bundledImage({ ...this.options, store: this.content }),
     });
   }
@@ -287,16 +289,14 @@ export class Kubelet {
 
   private createEvictionManager(): EvictionManager {
     const { config } = this.options;
-    const { collector, settings, usage } = this;
+    const { disk, settings, usage } = this;
     return new EvictionManager({
       ...this.options,
       ...this.subjects(),
       settings,
       readSignals: () => readSignals(config.dir),
-      freeLogs: (bytes) => this.archive.freeLogs(bytes),
+      freeDisk: () => disk.makeRoom(config.dir, 0, "pressure"),
       usage,
-      collectImages: () => collector.collect(),
-      discardVolumes: async (isEnough) => this.options.discardVolumes?.(isEnough),
     });
   }
 

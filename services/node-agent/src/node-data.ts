@@ -1,6 +1,5 @@
-import { statfs } from "node:fs/promises";
 import { join } from "node:path";
-import type { Pod } from "@trireme/api";
+import { PERSISTENTVOLUMECLAIMS, type Pod } from "@trireme/api";
 import type { Clock, Cutoff } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type ClusterSettings, claimKeyOf, hasBackups, isPinnedElsewhere } from "@trireme/contracts";
@@ -10,6 +9,7 @@ import type { LiveConfig } from "./cluster/live-config.ts";
 import { diskThresholds } from "./node/eviction/signals.ts";
 import { type Fencing, createFencing } from "./node/fencing/fencing.ts";
 import { Departure } from "./node/shutdown/departure.ts";
+import type { DiskOwner, Stock } from "./runtime/disk-owner.ts";
 import type { PodCgroups } from "./runtime/pod-cgroups.ts";
 import { FreshCopies } from "./storage/backups/fresh-copies.ts";
 import type { NodeBackupOptions } from "./storage/backups/node-backup.ts";
@@ -34,6 +34,7 @@ export interface NodeDataOptions extends Pick<NodeBackupOptions, "drivers" | "ev
   readonly client: ApiClient;
   readonly informers: Pick<AgentInformers, "nodes" | "pods" | "volumes">;
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange">;
+  readonly disk: Pick<DiskOwner, "makeRoom">;
   readonly volumes: Volumes;
   readonly store: SnapshotStore;
   readonly cgroups: Pick<PodCgroups, "directoriesOf" | "uids">;
@@ -52,40 +53,44 @@ export interface NodeDataOptions extends Pick<NodeBackupOptions, "drivers" | "ev
 export class NodeData {
   /** In the order of their start. */
   readonly components: readonly Component[];
+  /** What the owner of the disk may delete. */
+  readonly stocks: readonly Stock[];
   readonly departure: Departure;
   private readonly options: NodeDataOptions;
   private readonly fencing: Fencing;
-  private readonly staging: Staging;
-  private readonly reclaimer: Reclaimer;
-  private readonly replacer: Replacer;
 
   constructor(options: NodeDataOptions) {
-    const { dir, informers, log, node, settings, warn } = options;
+    const { dir, disk, informers, log, node, settings, warn } = options;
     this.options = options;
     this.fencing = createFencing(dir, { ...options, periodMs: () => settings.current["nodes.fencing-seconds"] * 1000 });
-    this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, settings.current));
+    const staging = new Staging(
+      join(dir, "staging"),
+      () => diskThresholds(dir, settings.current),
+      (path, bytes) => disk.makeRoom(path, bytes, "staging"),
+    );
     const shared = {
       ...options,
       informer: informers.volumes,
       pods: informers.pods,
       localPathRoot: join(dir, "local-path"),
-      staging: this.staging,
+      staging,
       settings: () => settings.current,
+      onDiscarded: (name: string, data: "deleted" | "replaced") => this.reportDiscarded(name, data),
     };
     const { uptime, volumes: fences } = this.fencing;
     const backups = new VolumeBackups(shared);
     const copies = new FreshCopies({ ...shared, nodes: informers.nodes, fences, uptime });
     this.departure = new Departure({ ...options, copies });
     settings.onChange(() => backups.applySettings());
-    this.reclaimer = new Reclaimer(shared);
-    this.replacer = new Replacer({
+    const reclaimer = new Reclaimer(shared);
+    const replacer = new Replacer({
       ...shared,
       isSaving: (volume) => backups.isSaving(volume) || copies.isCopying(volume),
       readVolume: (name) => readVolume(options.client, name),
       ownNode: () => informers.nodes.get("", node),
       nodeOf: (name) => informers.nodes.get("", name),
       hasBackups: () => hasBackups(settings.current),
-      hasRoom: (path, bytes) => this.makeRoom(path, bytes),
+      hasRoom: (path, bytes, purpose) => disk.makeRoom(path, bytes, purpose),
       onSetAside: (volume, path) => {
         log.warn("volume data set aside", { volume: volume.metadata.name, path });
         const why = isPinnedElsewhere(volume, node) ? "is on another node now" : "has no record of its folder";
@@ -93,7 +98,8 @@ export class NodeData {
         warn("VolumeSetAside", `${subject}; its earlier data stays in ${path} until you delete it`);
       },
     });
-    this.components = [this.fencing.pods, fences, this.reclaimer, backups, copies, this.replacer];
+    this.components = [this.fencing.pods, fences, reclaimer, backups, copies, replacer];
+    this.stocks = [staging.stock(), options.store.stock(), reclaimer.stock(), replacer.stock()];
   }
 
   /** Waits for the end of a pod's pause. Throws if a fence forbids the start of its containers. */
@@ -103,21 +109,16 @@ export class NodeData {
     await this.fencing.volumes.permit(pod);
   }
 
-  /** Frees the disk until `isEnough` returns true. The data that is kept for an undo goes last. */
-  async discard(isEnough: () => Promise<boolean>): Promise<void> {
-    await this.staging.discard(isEnough);
-    if (!(await isEnough())) await this.options.store.discardCaches();
-    await this.reclaimer.discardKept(isEnough);
-    await this.replacer.discardKept(isEnough);
-  }
-
-  /** Returns whether the disk of `path` can take `bytes`, if necessary without the staging copies. */
-  private async makeRoom(path: string, bytes: number): Promise<boolean> {
-    const fits = async (): Promise<boolean> => {
-      const { bavail, bsize } = await statfs(path);
-      return bavail * bsize - bytes >= (await diskThresholds(path, this.options.settings.current)).bytes;
-    };
-    await this.staging.discard(fits);
-    return fits();
+  /** Records the early end of an undo on the Node, and on the claim, since a tenant cannot read the Node's events. */
+  private reportDiscarded(name: string, data: "deleted" | "replaced"): void {
+    const { events, informers, log, node, warn } = this.options;
+    log.warn("discarded data of an undo to free the disk", { volume: name, data });
+    const volume = informers.volumes.get("", name);
+    const claim = volume?.spec.claimRef;
+    const subject = `the ${data} data of volume ${claim ? claimKeyOf(volume) : name}`;
+    const message = `node ${node} was short of disk space, and has discarded ${subject}; \`tri undo\` cannot return to it`;
+    warn("UndoDataDiscarded", message);
+    const { version: apiVersion, kind } = PERSISTENTVOLUMECLAIMS;
+    if (claim) events.warning({ apiVersion, kind, metadata: { name: "", ...claim } }, "UndoDataDiscarded", message);
   }
 }

@@ -138,14 +138,56 @@
   test: services/node-agent/src/pods/images/collectable-images.test.ts
   guards:
     - it: an image
-      code: "!state.spare.includes(name)"
+      code: "!spare.includes(name)"
       without: "false"
     - it: returns spare images last
-      code: needed.add(referenceOf(image))
-      without: image
+      code: state.pods.flatMap(podImages)
+      without: "[]"
+    - it: of an older revision
+      code: " || idOf(one) === id"
+      without: ""
+    - it: that awaits its deploy
+      code: .add(idOf(name) ?? name)
+      without: ""
     - it: an image
       code: record.access.has(repositoryOf(one))
       without: "true"
+
+- file: services/node-agent/src/pods/images/image-collector.ts
+  destroys: images that no registry has
+  test: services/node-agent/src/pods/images/image-collector.test.ts
+  guards:
+    - it: since the images were listed
+      code: fresh?.kind !== kind &&
+      without: false &&
+    - it: before the node has listed its pods
+      code: "!this.isStarted"
+      without: "false"
+    - it: not before the list has synced
+      code: isOrphan && hasSynced
+      without: isOrphan
+
+- file: services/node-agent/src/model/room.ts
+  destroys: the data that is kept for an undo
+  test: services/node-agent/src/model/room.test.ts
+  guards:
+    - it: that cannot fit
+      code: "canFit ? ifItFits : always"
+      without: ifItFits
+    - it: deletes in one order
+      code: expected >= goal
+      without: "false"
+
+- file: services/node-agent/src/runtime/disk-owner.ts
+  destroys: the data that is kept for an undo
+  test: services/node-agent/src/runtime/disk-owner.test.ts
+  guards:
+    - it: except under pressure
+      code: if (keepsUndoData)
+      without: if (false)
+    - it: nothing on another disk
+      code: "!== dev"
+      without: === undefined
 
 - file: services/cli/src/admin/cluster/remove.ts
   destroys: all data of a machine

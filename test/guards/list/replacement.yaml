@@ -43,6 +43,9 @@
     - it: keeps the oldest and the two newest
       code: index === 0 ||
       without: ""
+    - it: frees no folder on another disk
+      code: "=== dev"
+      without: "!== undefined"
 - file: services/node-agent/src/storage/replacement/replacer.ts
   destroys: the new and the kept folders of a request
   test: services/node-agent/src/storage/replacement/phases.component.test.ts
@@ -53,9 +56,6 @@
     - it: before it has listed the volumes
       code: "|| !informer.hasSynced"
       without: ""
-    - it: frees no folder on another disk
-      code: await takesRoomIn(this.options.localPathRoot, name)
-      without: "true"
 - file: services/node-agent/src/storage/volumes/reclaimer.ts
   destroys: the folder of a deleted volume
   test: services/node-agent/src/storage/volumes/reclaimer.component.test.ts

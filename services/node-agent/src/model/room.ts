@@ -70,6 +70,10 @@ export function needOf(purpose: Purpose, bytes: number, { free, reserve, total }
   return { purpose, least, wanted: Math.max(least, isCrowded ? bytes + Math.ceil(total - total * LOW) : 0) };
 }
 
+/** Whether a plan can have items of this kind. Others need not be measured. */
+export const mayReach = ({ least, purpose }: Need, free: number, kind: Kind): boolean =>
+  rankOf(kind) <= rankOf(free >= least ? "SpareImage" : REACH[purpose][1]);
+
 export const isUndoData = ({ kind }: Removable): boolean => rankOf(kind) >= rankOf("DeletedVolume");
 
 /**

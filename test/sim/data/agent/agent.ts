@@ -14,7 +14,9 @@ import { createEventRecorder, createInformerFactory } from "@trireme/controller"
 import { RetentionClock } from "@trireme/system";
 import { type AgentInformers, informersOf } from "../../../../services/node-agent/src/cluster/informers.ts";
 import { NodeData } from "../../../../services/node-agent/src/node-data.ts";
+import { readDisk } from "../../../../services/node-agent/src/node/eviction/signals.ts";
 import { NodeShutdown } from "../../../../services/node-agent/src/node/shutdown/node-shutdown.ts";
+import { DiskOwner } from "../../../../services/node-agent/src/runtime/disk-owner.ts";
 import { BackupHooks } from "../../../../services/node-agent/src/storage/backups/hooks.ts";
 import { destinationsOf } from "../../../../services/node-agent/src/storage/repositories/destinations.ts";
 import {
@@ -95,8 +97,11 @@ export class Agent {
       tokens: { get: notSimulated },
     });
     const retention = new RetentionClock({ ...shared, file: undefined });
+    const owner = new DiskOwner({ stocks: () => this.data.stocks, readDisk: (at) => readDisk(at, options.settings), log });
+    const freeDisk = (): Promise<boolean> => owner.makeRoom(DIR, 0, "pressure");
     this.data = new NodeData({
       ...shared,
+      disk: owner,
       dir: DIR,
       informers,
       volumes,
@@ -129,7 +134,7 @@ export class Agent {
     this.shutdown.start();
     for (const component of this.data.components) component.start();
     process.run(() =>
-      new Kubelet({ ...options, process, client, pods, volumes, data: this.data, isShuttingDown }).start(),
+      new Kubelet({ ...options, process, client, pods, volumes, data: this.data, freeDisk, isShuttingDown }).start(),
     );
     process.run(() => this.sendHeartbeats());
   }

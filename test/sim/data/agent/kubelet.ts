@@ -36,6 +36,7 @@ export interface KubeletOptions {
   readonly pods: Informer<Pod>;
   readonly volumes: Volumes;
   readonly data: NodeData;
+  readonly freeDisk: () => Promise<unknown>;
   /** Whether the node ends all pods, and rejects new ones. */
   readonly isShuttingDown: () => boolean;
   /** The program of all containers. */
@@ -64,12 +65,12 @@ export class Kubelet {
 
   /** The disk stays full whatever is removed, so the agent removes all that it may, and then evicts pods. */
   private async keepDiskFree(): Promise<never> {
-    const { data, pods, process } = this.options;
+    const { freeDisk, pods, process } = this.options;
     const { machine } = process;
     const { count, prng } = machine.context;
     for (; ; await sleep(1000)) {
       if (!machine.disk.isFull) continue;
-      await data.discard(async () => !machine.disk.isFull);
+      await freeDisk();
       const running = pods.list().filter(({ metadata }) => machine.containerIn(metadata.uid!));
       if (machine.disk.isFull && running.length > 0) {
         const pod = pick(prng, running);

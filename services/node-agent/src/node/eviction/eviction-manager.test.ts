@@ -9,10 +9,9 @@ import type { Signals } from "../../model/pressure.ts";
 const MI = 1024 ** 2;
 
 /** Sets up an eviction manager for a node with the given eviction signals and running pods. */
-function nodeWith(signals: { current: Signals }, names: readonly string[], afterDiscard?: Signals) {
+function nodeWith(signals: { current: Signals }, names: readonly string[], afterFreeing?: Signals) {
   const clock = new ManualClock();
   const evicted: string[] = [];
-  const freed: number[] = [];
   const pods = names.map((name): Pod => ({ metadata: { name }, spec: { containers: [] } }));
   const evictions = new EvictionManager({
     settings: { current: clusterSettings({ "nodes.eviction-pressure-transition-seconds": "60" }) },
@@ -21,29 +20,18 @@ function nodeWith(signals: { current: Signals }, names: readonly string[], after
     pods: () => pods.filter(({ metadata }) => !evicted.includes(metadata.name)),
     node: () => undefined,
     end: ({ metadata }) => evicted.push(metadata.name),
-    freeLogs: async (bytes) => void freed.push(bytes),
-    collectImages: async () => {
-      signals.current = { "nodefs.available": { available: 500 * MI, capacity: 1000 * MI } };
-    },
-    discardVolumes: async () => {
-      signals.current = afterDiscard ?? signals.current;
+    freeDisk: async () => {
+      signals.current = afterFreeing ?? signals.current;
     },
     events: { normal: () => undefined, warning: () => undefined },
     metrics: { podEvicted: () => undefined },
     clock,
     log: silentLogger,
   });
-  return { clock, evicted, evictions, freed };
+  return { clock, evicted, evictions };
 }
 
 describe("EvictionManager", () => {
-  it("removes logs of ended containers before it evicts a pod for disk space", async () => {
-    const signals: { current: Signals } = { current: { "nodefs.available": { available: MI, capacity: 1000 * MI } } };
-    const { evicted, evictions, freed } = nodeWith(signals, ["a"]);
-    await evictions.check();
-    expect([freed, evicted]).toEqual([[99 * MI], []]);
-  });
-
   it("evicts one pod every 10 s until the shortage ends, and then reports the condition for a while", async () => {
     const signals: { current: Signals } = { current: { "memory.available": { available: MI, capacity: 1000 * MI } } };
     const { clock, evicted, evictions } = nodeWith(signals, ["a", "b", "c"]);
@@ -62,7 +50,7 @@ describe("EvictionManager", () => {
     expect([...evictions.pressures]).toEqual([]);
   });
 
-  it("discards deleted volumes before it evicts a pod", async () => {
+  it("frees the disk before it evicts a pod for inodes", async () => {
     const signals: { current: Signals } = { current: { "nodefs.inodesFree": { available: 1, capacity: 1000 } } };
     const { evicted, evictions } = nodeWith(signals, ["a"], {});
     await evictions.check();
@@ -81,9 +69,9 @@ describe("EvictionManager", () => {
     expect([evicted, evictions.isDiskFull]).toEqual([["a"], true]);
   });
 
-  it("removes images first if the disk is full", async () => {
+  it("frees the disk before it evicts a pod for space", async () => {
     const signals: { current: Signals } = { current: { "nodefs.available": { available: MI, capacity: 1000 * MI } } };
-    const { evicted, evictions } = nodeWith(signals, ["a"]);
+    const { evicted, evictions } = nodeWith(signals, ["a"], {});
     await evictions.check();
     expect([evicted, [...evictions.pressures]]).toEqual([[], ["DiskPressure"]]);
   });

@@ -36,12 +36,8 @@ export interface EvictionManagerOptions {
   readonly pods: () => readonly Pod[];
   readonly node: () => Node | undefined;
   readonly end: (pod: Pod, end: EndFact) => void;
-  /** Removes this many bytes of the logs of ended containers, or all of them. */
-  readonly freeLogs: (bytes: number) => Promise<void>;
-  /** Removes unused images if the disk is almost full. */
-  readonly collectImages: () => Promise<void>;
-  /** Removes the data of deleted claims until `isEnough` returns true. */
-  readonly discardVolumes: (isEnough: () => Promise<boolean>) => Promise<void>;
+  /** Deletes the node's own files until its disk is above the eviction thresholds. */
+  readonly freeDisk: () => Promise<unknown>;
   readonly events: PodEvents;
   readonly metrics: Pick<AgentMetrics, "podEvicted">;
   readonly clock: Clock;
@@ -116,14 +112,9 @@ export class EvictionManager {
   }
 
   /** Removes the node's own files, and returns the shortage that remains. */
-  private async reclaimDisk({ available, signal, threshold }: Shortage): Promise<Shortage | undefined> {
-    const { collectImages, discardVolumes, freeLogs } = this.options;
-    const left = async (): Promise<Shortage | undefined> =>
-      (await this.readShortages()).find((one) => one.signal === signal);
-    await freeLogs(signal === "nodefs.available" ? threshold - available : Infinity);
-    if (signal === "nodefs.available") await collectImages();
-    await discardVolumes(async () => (await left()) === undefined);
-    return left();
+  private async reclaimDisk({ signal }: Shortage): Promise<Shortage | undefined> {
+    await this.options.freeDisk();
+    return (await this.readShortages()).find((one) => one.signal === signal);
   }
 
   private async readShortages(): Promise<readonly Shortage[]> {

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { type ClusterSettings, type EvictionSignal, evictionThresholds } from "@trireme/contracts";
 import { type Signals, shortagesOf } from "../../model/pressure.ts";
+import type { Disk } from "../../model/room.ts";
 
 /** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */
 export async function readSignals(dir: string): Promise<Signals> {
@@ -40,6 +41,13 @@ export async function diskThresholds(
   const of = (signal: EvictionSignal, capacity: number): number =>
     shortagesOf(thresholds, { [signal]: { available: 0, capacity } })[0]?.threshold ?? 0;
   return { bytes: of("nodefs.available", blocks * bsize), inodes: of("nodefs.inodesFree", files) };
+}
+
+/** Measures the disk of `dir` for its owner. */
+export async function readDisk(dir: string, settings: ClusterSettings): Promise<Disk & { lacksInodes: boolean }> {
+  const [{ bavail, blocks, bsize, ffree, files }, least] = await Promise.all([statfs(dir), diskThresholds(dir, settings)]);
+  const lacksInodes = files > 0 && ffree < least.inodes;
+  return { total: blocks * bsize, free: bavail * bsize, reserve: least.bytes, lacksInodes };
 }
 
 /** Whether the disk of `dir` stays above its eviction thresholds with `bytes` more, in files of 1 MiB. */

@@ -1,7 +1,7 @@
 import type { Pod } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
 import { describe, expect, it } from "vitest";
-import { bytesToFree, collectableImages } from "./collectable-images.ts";
+import { type ImageState, collectableImages } from "./collectable-images.ts";
 import type { PullRecord } from "./pull-records.ts";
 
 const REPOSITORY = "docker.io/library/app";
@@ -19,9 +19,21 @@ const podWith = (name: string): Pod => ({
   spec: { containers: [{ name: "c", image: name }] },
 });
 const container = (imageRef: string): Container => ({ imageRef }) as Container;
+const UNUSED: ImageState = {
+  images: [image],
+  containers: [],
+  pods: [],
+  pushed: [],
+  spare: [],
+  idOf: () => undefined,
+  wasListed: () => false,
+  recordOf: () => record,
+  orphanedAt: new Map(),
+  now: 600_000,
+};
 
 describe("collectableImages", () => {
-  it.each<[name: string, isCollectable: boolean, change: Partial<Parameters<typeof collectableImages>[0]>]>([
+  it.each<[name: string, isCollectable: boolean, change: Partial<ImageState>]>([
     ["unused", true, {}],
     ["of a pod", false, { pods: [podWith("app")] }],
     ["of a pod, by digest", false, { pods: [podWith("app:3@sha256:2")] }],
@@ -41,16 +53,7 @@ describe("collectableImages", () => {
     ],
     ["without a digest", false, { images: [{ ...image, repoDigests: [] }] }],
   ])("an image %s: %s", (_, isCollectable, change) => {
-    const state = {
-      images: [image],
-      containers: [],
-      pods: [],
-      pushed: [],
-      spare: [],
-      recordOf: () => record,
-      now: 600_000,
-      ...change,
-    };
+    const state = { ...UNUSED, ...change };
     expect(collectableImages(state).map(({ id }) => id)).toEqual(isCollectable ? ["sha256:1"] : []);
   });
 
@@ -65,28 +68,37 @@ describe("collectableImages", () => {
     const spare = ["older", "old", "restored", "tagged"].map(nameOf);
     const images = [pushedImage("old"), pushedImage("older"), pushedImage("restored"), pushedImage("tagged", "latest")];
     const found = collectableImages({
+      ...UNUSED,
       images: [...images, image],
-      containers: [],
       pods: [podWith(nameOf("restored"))],
       pushed: [...spare, nameOf("latest")],
       spare,
       recordOf: (id) => (id === image.id ? record : undefined),
-      now: 600_000,
     });
     expect(found.map(({ id }) => id)).toEqual([image.id, "older", "old"]);
   });
 });
 
-describe("bytesToFree", () => {
-  it.each([
-    [84, "high", 0],
-    [85, "high", 5],
-    [99, "high", 19],
-    [84, "low", 4],
-    [79, "low", 0],
-  ] as const)("at %i %% of 100 bytes and the %s threshold: %i", (used, threshold, expected) => {
-    expect(bytesToFree({ total: 100, free: 100 - used }, threshold)).toBe(expected);
-  });
+describe("garbage", () => {
+  const DAY = 24 * 3600_000;
+  const HELD = "shop.trireme.local/app:pulled";
+  const nameless = { images: [{ ...image, repoTags: [], repoDigests: [] }] };
+  const listed = { pushed: [HELD], idOf: (name: string) => (name === HELD ? image.id : undefined) };
 
-  it("ignores an unknown disk", () => expect(bytesToFree({ total: 0, free: 0 })).toBe(0));
+  it.each<[name: string, kind: string | undefined, change: Partial<ImageState>]>([
+    ["that was pulled for a revision that is gone", "Garbage", {}],
+    ["that was pulled for a manifest", "UnusedImage", { wasListed: () => false }],
+    ["that a pod has requested within a day", "UnusedImage", { now: DAY - 1 }],
+    ["that was pulled for an older revision", "SpareImage", { ...listed, spare: [HELD] }],
+    ["that was also loaded by hand", undefined, { recordOf: () => undefined }],
+    ["without a name", "Garbage", nameless],
+    ["without a name, seen for the first time", "UnusedImage", { ...nameless, orphanedAt: new Map() }],
+    ["without a name for a minute", "UnusedImage", { ...nameless, orphanedAt: new Map([[image.id, DAY - 60_000]]) }],
+    ["without a name, of an older revision", "SpareImage", { ...nameless, ...listed, spare: [HELD] }],
+    ["without a name, that awaits its deploy", undefined, { ...nameless, ...listed }],
+    ["without a name, of a pod by its ID", undefined, { ...nameless, pods: [podWith(image.id)] }],
+  ])("an image %s is %s", (_, kind, change) => {
+    const state = { ...UNUSED, wasListed: () => true, orphanedAt: new Map([[image.id, 0]]), now: DAY, ...change };
+    expect(collectableImages(state)[0]?.kind).toBe(kind);
+  });
 });

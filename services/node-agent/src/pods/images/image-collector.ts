@@ -1,13 +1,13 @@
-import { statfs } from "node:fs/promises";
 import type { Node, Pod } from "@trireme/api";
-import { type Clock, errorFrom, hasCode, repeat } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, repeat } from "@trireme/base";
 import type { Cri, Image } from "@trireme/cri";
-import { type ClusterSettings, evictionThresholds, registryOf } from "@trireme/contracts";
+import { registryOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
-import { type CollectableImage, bytesToFree, collectableImages } from "./collectable-images.ts";
-import { type DiskRoom, type DiskSpace, type Purpose, type RoomRequest, requireRoom } from "./disk-room.ts";
-import { spaceFor } from "./manifest.ts";
+import { needOf } from "../../model/room.ts";
+import type { DiskOwner, Stock, StockItem } from "../../runtime/disk-owner.ts";
+import { type CollectableImage, collectableImages } from "./collectable-images.ts";
+import { type DiskRoom, type ImagePurpose, noRoomForImage } from "./disk-room.ts";
 import { REJECTED } from "./pull-advice.ts";
 import type { PullRecords } from "./pull-records.ts";
 import type { PushedImages } from "./pushed-images.ts";
@@ -20,21 +20,23 @@ const REGISTRY_TIMEOUT_MS = 10_000;
 export interface ImageCollectorOptions {
   readonly cri: Pick<Cri, "imageFsInfo" | "listContainers" | "listImages" | "pullImage" | "removeImage">;
   readonly records: PullRecords;
-  readonly pushed: Pick<PushedImages, "names" | "spare">;
-  readonly settings: { readonly current: Pick<ClusterSettings, "nodes.eviction-hard"> };
-  /** The pods that are bound to this node. */
+  readonly pushed: Pick<PushedImages, "hasSynced" | "ids" | "names" | "spare" | "wasListed">;
+  readonly disk: Pick<DiskOwner, "makeRoom" | "readDisk">;
+  /** The pods that are bound to this node. They must have been listed before `start`. */
   readonly pods: () => readonly Pod[];
   readonly node: () => Node | undefined;
-  readonly readDisk?: (path: string) => Promise<DiskSpace>;
   readonly events: PodEvents;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Removes unused images while the disk is almost full, least recently used first. */
+/** Offers the unused images to the owner of the disk, requests room for new ones, and runs the periodic check. */
 export class ImageCollector implements DiskRoom {
+  readonly stock: Stock = { kind: "Garbage", folder: () => this.folder(), list: () => this.list() };
   private readonly options: ImageCollectorOptions;
   private readonly stopping = new AbortController();
+  private orphanedAt: ReadonlyMap<string, number> = new Map();
+  private isStarted = false;
 
   constructor(options: ImageCollectorOptions) {
     this.options = options;
@@ -42,6 +44,7 @@ export class ImageCollector implements DiskRoom {
 
   start(): void {
     const { clock, log } = this.options;
+    this.isStarted = true;
     const collect = () =>
       this.collect().catch((error: unknown) => log.warn("image garbage collection failed", { err: errorFrom(error) }));
     repeat(clock, this.stopping.signal, () => INTERVAL_MS, collect);
@@ -51,63 +54,81 @@ export class ImageCollector implements DiskRoom {
     this.stopping.abort();
   }
 
-  async makeRoom(bytes: number, purpose?: Purpose): Promise<void> {
-    if (bytes === 0) return;
-    // An image that cannot fit in any case must not cost the others their place.
-    const collectable = await this.findCollectable(await this.options.cri.listImages());
-    const gain = spaceFor(collectable.map((image) => ({ size: Number(image.bytes) })));
-    requireRoom({ ...(await this.roomFor(bytes, purpose)), gain });
-    await this.collect(bytes);
-    await this.checkRoom(bytes, purpose);
+  async makeRoom(bytes: number, purpose: ImagePurpose = "image"): Promise<void> {
+    if (bytes > 0 && !(await this.options.disk.makeRoom(await this.folder(), bytes, purpose)))
+      throw await this.noRoom(bytes);
   }
 
-  async checkRoom(bytes: number, purpose?: Purpose): Promise<void> {
-    requireRoom(await this.roomFor(bytes, purpose));
+  /** The size of an image is unknown before its pull, so none is refused. */
+  async makeRoomForPull(): Promise<void> {
+    await this.options.disk.makeRoom(await this.folder(), 0, "pod");
   }
 
-  private async roomFor(bytes: number, purpose: Purpose = "stock"): Promise<RoomRequest> {
-    const { node, settings } = this.options;
-    const disk = await this.readDisk();
-    const thresholds = evictionThresholds(settings.current["nodes.eviction-hard"]);
-    return { node: node()?.metadata.name ?? "", disk, thresholds, bytes, purpose };
+  async checkRoom(bytes: number): Promise<void> {
+    const disk = await this.options.disk.readDisk(await this.folder());
+    if (disk.free < needOf("image", bytes, disk).least) throw await this.noRoom(bytes);
   }
 
-  /** Removes images until enough space is free, and stays free after `incoming` bytes are written. */
-  async collect(incoming = 0): Promise<void> {
-    const { clock, cri, events, log, node, records } = this.options;
+  /** Removes garbage, and further images if the disk is almost full. */
+  async collect(): Promise<void> {
+    const { disk, events, node } = this.options;
+    const folder = await this.folder();
+    await disk.makeRoom(folder, 0, "check");
+    const left = await disk.readDisk(folder);
+    const missing = needOf("check", 0, left).wanted - left.free;
+    const message = `Failed to garbage collect required amount of images: ${missing} bytes could not be freed. Images that are in use, were loaded manually or are not in a registry are kept.`;
+    const object = node();
+    if (missing > 0 && object !== undefined) events.warning(object, "FreeDiskSpaceFailed", message);
+  }
+
+  private async noRoom(bytes: number): Promise<TriremeError> {
+    const { disk, node } = this.options;
+    return noRoomForImage(node()?.metadata.name ?? "", bytes, await disk.readDisk(await this.folder()));
+  }
+
+  private async list(): Promise<StockItem[]> {
+    const { clock, cri, pushed, records } = this.options;
+    if (!this.isStarted) throw new TriremeError("ServiceUnavailable", "the node has not listed its pods yet");
     const listedAt = clock.now();
     const images = await cri.listImages();
     await records.prune(new Set(images.map(({ id }) => id)), listedAt);
-    const lacking = async (threshold: "high" | "low"): Promise<number> => {
-      const { free, total } = await this.readDisk();
-      return bytesToFree({ total, free: free - incoming }, threshold);
-    };
-    if ((await lacking("high")) === 0) return;
+    const { hasSynced } = pushed;
+    const found = await this.findCollectable(images);
+    const orphans = found.filter(({ isOrphan }) => isOrphan && hasSynced);
+    this.orphanedAt = new Map(orphans.map(({ id }) => [id, this.orphanedAt.get(id) ?? listedAt]));
     const unreachable = new Set<string>();
-    for (const image of await this.findCollectable(images)) {
-      if (!(await this.isReturnable(image, unreachable))) continue;
-      await cri.removeImage(image.id);
-      log.info("removed unused image", { image: image.name ?? image.id, bytes: image.bytes });
-      // The runtime frees unshared layers synchronously, so disk usage is already up to date.
-      if ((await lacking("low")) === 0) return;
-    }
-    // The caller reports an image that does not fit.
-    if (incoming > 0) return;
-    const missing = await lacking("low");
-    const message = `Failed to garbage collect required amount of images: ${missing} bytes could not be freed. Images that are in use, were loaded manually or are not in a registry are kept.`;
-    const object = node();
-    if (object !== undefined) events.warning(object, "FreeDiskSpaceFailed", message);
+    return found.map((image) => ({ ...image, remove: () => this.remove(image, unreachable) }));
+  }
+
+  private async remove(image: CollectableImage, unreachable: Set<string>): Promise<void> {
+    const { cri, log, records } = this.options;
+    const { id, kind, name = id } = image;
+    // Counts as a use, so that the registry does not get the same request at each check.
+    if (!(await this.isReturnable(image, unreachable))) return records.use(id);
+    // A pod or a deploy may have requested the image since it was listed.
+    const [fresh] = await this.findCollectable((await cri.listImages()).filter((one) => one.id === id));
+    if (fresh?.kind !== kind && fresh?.kind !== "Garbage") return;
+    // The runtime frees unshared layers synchronously, so the next measurement of the disk includes them.
+    await cri.removeImage(id);
+    log.info("removed unused image", { image: name, kind });
   }
 
   private async findCollectable(images: readonly Image[]): Promise<readonly CollectableImage[]> {
     const { clock, cri, pods, pushed, records } = this.options;
+    const everListed = new Set<string>();
+    for (const { id } of images) if (records.get(id) && (await pushed.wasListed(id))) everListed.add(id);
+    const ids = await pushed.ids();
+    const containers = await cri.listContainers();
     return collectableImages({
       images,
-      containers: await cri.listContainers(),
+      containers,
       pods: pods(),
       pushed: pushed.names(),
       spare: pushed.spare(),
+      idOf: (name) => ids.get(name),
+      wasListed: (id) => everListed.has(id),
       recordOf: (id) => records.get(id),
+      orphanedAt: this.orphanedAt,
       now: clock.now(),
     });
   }
@@ -138,14 +159,9 @@ export class ImageCollector implements DiskRoom {
     }
   }
 
-  private async readDisk(): Promise<DiskSpace> {
-    const { cri, readDisk = diskSpace } = this.options;
-    const path = (await cri.imageFsInfo())[0]?.fsId?.mountpoint;
-    return path === undefined ? { total: 0, free: 0 } : readDisk(path);
+  private async folder(): Promise<string> {
+    const path = (await this.options.cri.imageFsInfo())[0]?.fsId?.mountpoint;
+    if (path === undefined) throw new TriremeError("ServiceUnavailable", "the runtime has not reported its disk");
+    return path;
   }
-}
-
-async function diskSpace(path: string): Promise<DiskSpace> {
-  const { bavail, blocks, bsize } = await statfs(path);
-  return { total: blocks * bsize, free: bavail * bsize };
 }

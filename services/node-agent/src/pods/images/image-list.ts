@@ -36,6 +36,10 @@ export class ImageList {
     this.objects = createInformer({ name: PUSHEDIMAGES.resource, listWatch, clock, log });
   }
 
+  get hasSynced(): boolean {
+    return this.watched !== undefined;
+  }
+
   /** Calls `onChange` after each change, once the watch has synced. */
   start(onChange: () => void): void {
     let isQueued = false;

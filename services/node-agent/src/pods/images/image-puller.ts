@@ -74,6 +74,8 @@ export interface ImagePullerOptions {
   readonly pushed: Pick<PushedImages, "includes" | "provide">;
   /** Returns the ID of {@link PATRONI_IMAGE}, which comes with the release and never from a registry. */
   readonly bundled: () => Promise<string>;
+  /** Makes room on the disk before a pull. */
+  readonly makeRoom?: () => Promise<void>;
   readonly events: PodEvents;
   readonly clock: Clock;
 }
@@ -263,8 +265,10 @@ export class ImagePuller {
     const key = [namespace, image, ...credentials.map(({ secret }) => `${secret.uid}/${secret.hash}`)].join(" ");
     if (!this.pulls.has(key)) {
       const abort = new AbortController();
-      const pull = () =>
-        this.options.quarantine.run(namespace, image, () => this.pullNow(image, credentials, abort.signal));
+      const pull = async (): Promise<Pulled> => {
+        if (this.options.makeRoom) await this.options.makeRoom();
+        return this.options.quarantine.run(namespace, image, () => this.pullNow(image, credentials, abort.signal));
+      };
       const done = this.slots.run(namespace, pull, abort.signal);
       this.pulls.set(key, { done, abort, waiters: 0 });
     }

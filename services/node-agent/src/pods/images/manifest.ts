@@ -1,4 +1,4 @@
-import { TriremeError, readAtMost } from "@trireme/base";
+import { TriremeError, ignoring, readAtMost } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
 
 /** Maximum size of a manifest or configuration, as in containerd. */
@@ -86,6 +86,22 @@ export async function platformEntry(store: Pick<ContentStore, "read">, digest: s
   const entry = manifests.find(isOwn) ?? manifests.find(({ platform }) => platform === undefined);
   if (entry !== undefined && isDigest(entry.digest)) return entry.digest;
   throw new TriremeError("NotFound", `the image has no manifest for linux/${own}`);
+}
+
+/**
+ * Returns the ID of the image with the manifest `root`, or with up to `indexes` indexes before it. Undefined if the
+ * node lacks one of those blobs, or it is invalid.
+ */
+export async function imageIdOf(
+  store: Pick<ContentStore, "read">,
+  root: string,
+  indexes: number,
+): Promise<string | undefined> {
+  const follow = async (digest: string, left: number): Promise<string> => {
+    const entry = left > 0 ? await platformEntry(store, digest) : undefined;
+    return entry === undefined ? (await readManifest(store, digest)).manifest.config.digest : follow(entry, left - 1);
+  };
+  return ignoring(["NotFound", "Invalid"], follow(root, indexes));
 }
 
 /** Returns the sizes of the blobs of those images that this node has, by digest. */

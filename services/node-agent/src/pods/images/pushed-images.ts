@@ -5,7 +5,7 @@ import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { volumeImagesOf } from "../../model/containers.ts";
 import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
-import type { DiskRoom, Purpose } from "./disk-room.ts";
+import type { DiskRoom, ImagePurpose } from "./disk-room.ts";
 import type { ImageList } from "./image-list.ts";
 import {
   type Blob,
@@ -14,6 +14,7 @@ import {
   MAX_PROJECT_GIB,
   type Manifest,
   blobSizes,
+  imageIdOf,
   platformEntry,
   readManifest,
   referenceLabels,
@@ -59,7 +60,7 @@ export interface PushedImagesOptions {
   readonly room: Pick<DiskRoom, "makeRoom">;
   /** Returns the project in whose limit a namespace counts. */
   readonly projectOf: (namespace: string) => string;
-  readonly list: Pick<ImageList, "confirmRemoval" | "current" | "spare" | "start" | "stop">;
+  readonly list: Pick<ImageList, "confirmRemoval" | "current" | "hasSynced" | "spare" | "start" | "stop">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -89,6 +90,8 @@ export class PushedImages {
   private readonly projects = new Shares({ total: Infinity, perGroup: 1 });
   /** Serializes writes, because images share layers and leases, and containerd allows only one writer per blob. */
   private readonly turns = new Shares({ total: 1 });
+  /** The IDs of the listed images that this node has had, by digest. */
+  private idsByDigest: ReadonlyMap<string, string> = new Map();
   private cancel: (() => void) | undefined;
   private cancelReplication: (() => void) | undefined;
   /** The last list of which this node had all images. */
@@ -135,6 +138,31 @@ export class PushedImages {
     return this.list.spare;
   }
 
+  /** Whether the list has come from the API. Before that it may lack images. */
+  get hasSynced(): boolean {
+    return this.list.hasSynced;
+  }
+
+  /** Returns the IDs of the listed images whose manifests this node has, by full name. */
+  async ids(): Promise<ReadonlyMap<string, string>> {
+    const byName = new Map<string, string>();
+    const byDigest = new Map<string, string>();
+    for (const [name, digest] of this.list.current) {
+      const indexes = isPulledImageName(name) ? MAX_INDEXES : 0;
+      const id = this.idsByDigest.get(digest) ?? (await imageIdOf(this.options.store, digest, indexes));
+      if (id === undefined) continue;
+      byName.set(name, id);
+      byDigest.set(digest, id);
+    }
+    this.idsByDigest = byDigest;
+    return byName;
+  }
+
+  /** Whether the image with this ID has ever been listed. The ID is the digest of a blob, which keeps its label. */
+  async wasListed(id: string): Promise<boolean> {
+    return isShared((await this.options.store.info(id))?.labels ?? {});
+  }
+
   /** Returns the full name and the manifest digest of each pushed image. */
   entries(): Iterable<[string, string]> {
     return this.list.current.entries();
@@ -151,7 +179,7 @@ export class PushedImages {
    * Ensures a pushed image is on this node, copying it from peers if it is missing or outdated. Throws NotFound if every
    * other node lacks it, ServiceUnavailable if one may have it, and Forbidden if it does not fit.
    */
-  async provide(image: string, purpose: Purpose = "stock"): Promise<ProvidedImage> {
+  async provide(image: string, purpose: ImagePurpose = "image"): Promise<ProvidedImage> {
     const { cri, projectOf, quarantine, store } = this.options;
     const name = referenceOf(image);
     const digest = this.list.current.get(name);
@@ -208,8 +236,8 @@ export class PushedImages {
   }
 
   /**
-   * Removes images that are no longer in the list, once no container uses them. A spare pulled image also loses its
-   * name, and so leaves the limit of its project. Its blobs stay until the disk is short.
+   * Removes the names that are no longer in the list, once no container uses them. The image collector then deletes the
+   * blobs. A spare pulled image also loses its name, and so leaves the limit of its project, but keeps its blobs.
    */
   private async removeUnlisted(): Promise<void> {
     const { clock, cri, log, store } = this.options;
@@ -235,7 +263,7 @@ export class PushedImages {
   }
 
   /** Copies an image from peers and returns its ID. */
-  private async copy(project: string, name: string, root: string, purpose: Purpose): Promise<string> {
+  private async copy(project: string, name: string, root: string, purpose: ImagePurpose): Promise<string> {
     const image = await this.turns.run(project, () => this.fetchImage(name, root, purpose));
     // A push is verified by the node that receives it. A pull may have used layers that another image had unpacked.
     // Small layers can inflate for hours, so this takes no turn.
@@ -244,7 +272,7 @@ export class PushedImages {
   }
 
   /** Each blob has the digest of the next, starting with the listed one. */
-  private async fetchImage(name: string, root: string, purpose: Purpose): Promise<FetchedImage> {
+  private async fetchImage(name: string, root: string, purpose: ImagePurpose): Promise<FetchedImage> {
     const { room, store } = this.options;
     await store.createLease(root);
     const { digest, indexes } = await this.fetchManifest(name, root);

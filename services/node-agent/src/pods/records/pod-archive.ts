@@ -7,6 +7,7 @@ import type { ClusterSettings } from "@trireme/contracts";
 import { type PodIdentity, type PostMortem, REQUEST_LOG, identityOf } from "@trireme/history";
 import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
+import type { Stock, StockItem } from "../../runtime/disk-owner.ts";
 import { namesIn } from "../../runtime/logs/log-files.ts";
 import type { AbnormalEnd } from "../../model/abnormal-ends.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -165,7 +166,17 @@ export class PodArchive {
     return this.change(async () => undefined);
   }
 
-  /** Removes at least this many bytes of logs, or all. Post-mortems are small, and stay. */
+  /** Returns the logs for the owner of the disk. Post-mortems are small, and stay. */
+  stock(): Stock {
+    const list = async (): Promise<StockItem[]> => {
+      await this.load();
+      const bytes = this.files().reduce((sum, file) => sum + (isLog(file) ? file.bytes : 0), 0);
+      return [{ kind: "Logs", bytes, remove: (lacking) => this.freeLogs(lacking) }];
+    };
+    return { kind: "Logs", folder: () => this.options.dir, list };
+  }
+
+  /** Removes at least this many bytes of logs, or all. */
   freeLogs(bytes: number): Promise<void> {
     return this.change(() => {
       const logs = this.files().filter(isLog);

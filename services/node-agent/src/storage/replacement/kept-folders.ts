@@ -1,10 +1,10 @@
 /** The expiry of the data that a node has set aside. */
 import { rmdir, stat } from "node:fs/promises";
 import { join } from "node:path";
-import type { Cutoff } from "@trireme/base";
+import { type Cutoff, ignoring } from "@trireme/base";
 import { isPermanentId } from "@trireme/contracts";
-import { ifAbsent } from "../volumes/claim-links.ts";
 import { workspacePath } from "../volumes/claims.ts";
+import { diskUsage } from "../volumes/disk-usage.ts";
 import { OLD, clean, entriesOf, find, workspaceOf } from "./workspace.ts";
 
 const KEEP_MS = 24 * 3600_000;
@@ -33,14 +33,16 @@ async function expiringIds(root: string, volume: string): Promise<string[]> {
   return (await entriesOf(workspacePath(root, volume, ""))).filter((id) => !isPermanentId(id));
 }
 
-/** Whether removing a volume's workspaces frees space on the disk of `root`. */
-export async function takesRoomIn(root: string, volume: string): Promise<boolean> {
+/** Returns the bytes that the end of a volume's undo frees on the disk of `root`. Undefined if it has no data there. */
+export async function keptBytesIn(root: string, volume: string): Promise<number | undefined> {
   const { dev } = await stat(root);
+  const paths: string[] = [];
   for (const id of await expiringIds(root, volume)) {
-    // `stat` follows the link to a workspace beside its folder, which may be gone.
-    if ((await stat(workspacePath(root, volume, id)).catch(ifAbsent(undefined)))?.dev === dev) return true;
+    // This follows the link to a workspace beside its folder, which a pod may have removed or replaced.
+    const path = join(workspacePath(root, volume, id), OLD);
+    if ((await ignoring(["ENOTDIR", "ELOOP"], find(path)))?.dev === dev) paths.push(path);
   }
-  return false;
+  return paths.length === 0 ? undefined : diskUsage(paths, "bytes");
 }
 
 /** Removes a volume's temporary files, and the folders that have expired. */

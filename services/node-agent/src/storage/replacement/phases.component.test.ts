@@ -54,9 +54,13 @@ async function run(phases: readonly ReplacementPhase[], request: Partial<Replace
   return state;
 }
 
-function freeDisk(informer: object): Promise<void> {
-  const replacer = new Replacer({ ...options, informer, log: silentLogger } as unknown as ReplacerOptions);
-  return replacer.discardKept(async () => false);
+/** Returns the volumes whose data was reported as discarded. */
+async function freeDisk(informer: object): Promise<string[]> {
+  const reported: string[] = [];
+  const parts = { informer, onDiscarded: (name: string) => reported.push(name), log: silentLogger };
+  const replacer = new Replacer({ ...options, ...parts } as unknown as ReplacerOptions);
+  for (const item of await replacer.stock().list()) await item.remove(Infinity);
+  return reported;
 }
 
 beforeEach(() => {
@@ -236,14 +240,14 @@ it.each([
 ])("a short disk frees no folder that a switch needs: %j", async (state, isKept) => {
   await run(ALL);
   const volume = { metadata: { name: "pv" }, spec: { nodeAffinity: {} }, status: { data: state } };
-  await freeDisk({ hasSynced: true, get: () => volume });
+  expect(await freeDisk({ hasSynced: true, get: () => volume })).toEqual(isKept ? [] : ["pv"]);
   expect(existsSync(join(dir, "root/_set-aside/pv/r/old"))).toBe(isKept);
 });
 
 it("an agent removes no folder before it has listed the volumes", async () => {
-  await run(BEFORE_SWITCH);
+  await run(ALL);
   await freeDisk({ hasSynced: false, get: () => undefined });
-  expect(dataOf("root/_set-aside")).toBe("new");
+  expect(dataOf("root/_set-aside")).toBe("old");
 });
 
 it("a short disk frees no folder on another disk", async () => {

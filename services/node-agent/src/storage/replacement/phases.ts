@@ -11,6 +11,8 @@ import {
   RESTORE_SOURCE,
   type Replacement,
   claimKeyOf,
+  copyMarkOf,
+  diskCommand,
   epochOf,
   generationOf,
   hasHadData,
@@ -37,8 +39,8 @@ export interface PhaseOptions extends NodeFolders {
   readonly informer: Pick<Informer<PersistentVolume>, "list" | "revision">;
   readonly drivers: DriverMounts;
   readonly store: Pick<SnapshotStore, "list" | "restore" | "save">;
-  /** Whether the file system of a path can take that many bytes without causing evictions. */
-  readonly hasRoom: (path: string, bytes: number) => Promise<boolean>;
+  /** Makes room on the file system of a path, and returns whether it can take that many bytes without evictions. */
+  readonly hasRoom: (path: string, bytes: number, purpose: "copy" | "restore") => Promise<boolean>;
   readonly clock: Clock;
 }
 
@@ -160,7 +162,7 @@ export class Phase {
     if (!(await target.isEmpty())) throw invalid(`the volume ${to.volume.metadata.name} of the class ${ref} has data`);
     await target.checkWritable();
     const { used } = await source.measure();
-    const fits = isFolder(to) ? await this.options.hasRoom(to.live.path, used) : used <= (await target.measure()).free;
+    const fits = isFolder(to) ? await this.options.hasRoom(to.live.path, used, "copy") : used <= (await target.measure()).free;
     if (!fits) throw invalid(`the new volume has no room for the data of ${nameOf(from.volume)}`);
     return { message: `moved to the class ${ref}` };
   }
@@ -330,10 +332,12 @@ export class Phase {
   }
 
   private async checkRoom({ volume, workspace }: Member, bytes: number): Promise<void> {
-    if (await this.options.hasRoom(workspace, bytes)) return;
-    throw invalid(
-      `node ${this.options.node} has no room for another copy of volume ${nameOf(volume)}: free space there`,
-    );
+    const { hasRoom, node } = this.options;
+    // A clone or a verification must not cost anyone an undo.
+    const isCopy = copyMarkOf(volume) !== undefined || volume.metadata.annotations?.[RESTORE_SOURCE] !== undefined;
+    if (await hasRoom(workspace, bytes, this.replacement.source === "snapshot" && !isCopy ? "restore" : "copy")) return;
+    const fix = `free space there; \`${diskCommand(node)}\` shows what fills its disk`;
+    throw invalid(`node ${node} has no room for another copy of volume ${nameOf(volume)}: ${fix}`);
   }
 }
 

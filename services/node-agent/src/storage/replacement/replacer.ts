@@ -21,10 +21,11 @@ import {
 } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
+import type { Stock, StockItem } from "../../runtime/disk-owner.ts";
 import { localPathOf } from "../volumes/claims.ts";
 import { reportFolders } from "./folder-report.ts";
 import { ImagePreparation, type ImagePreparationOptions } from "./image-preparation.ts";
-import { expire, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
+import { expire, keptBytesIn, volumesWithWorkspaces } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { entriesOf, find } from "./workspace.ts";
 import { settle } from "./settle.ts";
@@ -49,6 +50,8 @@ export interface ReplacerOptions extends PhaseOptions, ImagePreparationOptions {
   readonly isSaving: (volume: string) => boolean;
   readonly hasBackups: () => boolean;
   readonly ownNode?: () => Node | undefined;
+  /** Reports that the earlier data of a volume was removed before the end of its undo. */
+  readonly onDiscarded: (volume: string, data: "replaced") => void;
   readonly cutoff: Cutoff;
   readonly log: Logger;
 }
@@ -107,14 +110,22 @@ export class Replacer {
     for (const { abort } of this.jobs.values()) abort.abort();
   }
 
-  /** Removes the folders that are kept for an undo until `isEnough` returns true. */
-  async discardKept(isEnough: () => Promise<boolean>): Promise<void> {
-    for (const name of await volumesWithWorkspaces(this.options.localPathRoot)) {
-      if (await isEnough()) return;
-      if (!(await takesRoomIn(this.options.localPathRoot, name))) continue;
-      if (await this.tidy(name, () => Infinity))
-        this.options.log.warn("discarded replaced data to free the disk", { volume: name });
-    }
+  /** Returns the folders that are kept for an undo, by volume and largest first, for the owner of the disk. */
+  stock(): Stock {
+    const { localPathRoot: root, onDiscarded } = this.options;
+    const discard = async (name: string): Promise<void> => {
+      await this.tidy(name, () => Infinity);
+      if ((await keptBytesIn(root, name)) === undefined) onDiscarded(name, "replaced");
+    };
+    const list = async (): Promise<StockItem[]> => {
+      const items: StockItem[] = [];
+      for (const name of await volumesWithWorkspaces(root)) {
+        const bytes = this.isIdle(name) ? await keptBytesIn(root, name) : undefined;
+        if (bytes !== undefined) items.push({ kind: "ReplacedData", bytes, remove: () => discard(name) });
+      }
+      return items.toSorted((a, b) => b.bytes - a.bytes);
+    };
+    return { kind: "ReplacedData", folder: () => root, list };
   }
 
   /** Ends the job of a phase that is over, or starts the phase once all of its volumes are in it. */
@@ -226,14 +237,22 @@ export class Replacer {
     });
   }
 
-  /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */
-  private async tidy(name: string, cutoff = this.options.cutoff): Promise<boolean> {
-    const { informer, localPathRoot: root, node } = this.options;
+  /** Whether no job and no request needs the folders of a volume. */
+  private isIdle(name: string): boolean {
+    const { informer } = this.options;
     const volume = informer.get("", name);
     const { revision } = informer;
     const isNeeded =
       volume && (activeReplacementOf(volume) ?? recordOf(volume).isTorn ?? !isConfirmed({ volume, revision }));
-    if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;
+    return !(this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded);
+  }
+
+  /** Cleans up the folders of an idle volume, and records that it has data. */
+  private async tidy(name: string, cutoff = this.options.cutoff): Promise<void> {
+    const { informer, localPathRoot: root, node } = this.options;
+    if (!this.isIdle(name)) return;
+    const volume = informer.get("", name);
+    const { revision } = informer;
     await this.own([name], "", async () => {
       await expire(root, name, cutoff);
       const last = volume ?? this.deleted.get(name);
@@ -248,7 +267,6 @@ export class Replacer {
       const metadata = { ...this.preconditionsOf(name), annotations: { [VOLUME_HAS_DATA]: "true" } };
       await this.api.patch(name, { type: "merge", body: { metadata } });
     });
-    return true;
   }
 
   /** Removes the stamp of a deleted volume or a missing folder. Any other stamp without a volume raises an alert. */

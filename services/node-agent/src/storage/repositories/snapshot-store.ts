@@ -1,5 +1,4 @@
 import { hash } from "node:crypto";
-import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { PersistentVolume } from "@trireme/api";
 import { type ErrorReason, KeyedMutex, Semaphore, TriremeError, assert, hasCode, reasonOf } from "@trireme/base";
@@ -29,6 +28,8 @@ import {
   type Snapshot,
   runTool,
 } from "@trireme/machine";
+import type { Stock } from "../../runtime/disk-owner.ts";
+import { diskUsage } from "../volumes/disk-usage.ts";
 import { Failures } from "./failures.ts";
 import { withPortAdvice } from "./port-advice.ts";
 
@@ -241,11 +242,14 @@ export class SnapshotStore {
     });
   }
 
-  /** Empties restic's caches, except for the files that a running one may be writing. */
-  async discardCaches(): Promise<void> {
+  /** Returns restic's caches for the owner of the disk. The files that a running restic may be writing stay. */
+  stock(): Stock {
     const { cacheDir } = this.options;
-    if (!existsSync(cacheDir)) return;
-    await runTool("find", [cacheDir, "-ignore_readdir_race", "-type", "f", "-mmin", "+10", "-delete"]);
+    const remove = async (): Promise<void> => {
+      await runTool("find", [cacheDir, "-ignore_readdir_race", "-type", "f", "-mmin", "+10", "-delete"]);
+    };
+    const list: Stock["list"] = async () => [{ kind: "Cache", bytes: await diskUsage([cacheDir], "bytes"), remove }];
+    return { kind: "Cache", folder: () => cacheDir, list };
   }
 
   /**

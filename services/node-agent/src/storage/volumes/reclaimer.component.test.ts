@@ -12,7 +12,7 @@ import { Reclaimer, type ReclaimerOptions, reclaimStep } from "./reclaimer.ts";
 /** A revision after a restore of the cluster's state. */
 const RESTORED = "1000000010";
 
-it("discards the largest kept volumes until the disk has room, and none that a claim or a pod has", async () => {
+it("discards the largest kept volumes first, and none that a claim or a pod has", async () => {
   const root = mkdtempSync(join(tmpdir(), "reclaimer-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const sizes = { small: 1, large: 20, used: 30, rebound: 40, restored: 50, bound: 60 };
@@ -32,7 +32,9 @@ it("discards the largest kept volumes until the disk has room, and none that a c
   const patch = async (name: string): Promise<void> => {
     if (name === "rebound") throw new TriremeError("Conflict", "the object has been modified");
   };
+  const discarded: string[] = [];
   const reclaimer = new Reclaimer({
+    onDiscarded: (name: string) => discarded.push(name),
     client: { resource: () => ({ patch, list: async () => ({ items: volumes, resourceVersion: RESTORED }) }) },
     informer: { list: () => volumes },
     volumes: { pathsInUse: async () => new Set([join(root, "used")]) },
@@ -42,8 +44,8 @@ it("discards the largest kept volumes until the disk has room, and none that a c
     log: silentLogger,
   } as unknown as ReclaimerOptions);
   const left = (): string[] => Object.keys(sizes).filter((name) => existsSync(join(root, name)));
-  await reclaimer.discardKept(async () => left().length < 6);
-  expect(left()).toEqual(["small", "used", "rebound", "restored", "bound"]);
+  for (const item of await reclaimer.stock().list()) await item.remove(Infinity);
+  expect([left(), discarded]).toEqual([["used", "rebound", "restored", "bound"], ["large", "small"]]);
 });
 
 it("keeps the folder of a deleted volume while another project has a claim for it", async () => {

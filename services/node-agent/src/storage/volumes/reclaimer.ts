@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { lstat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
@@ -17,6 +18,7 @@ import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, homeOf, isKeptForUndo, mayBeBou
 import { mountsBelow } from "@trireme/machine";
 import { syncDirectory } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
+import type { Stock, StockItem } from "../../runtime/disk-owner.ts";
 import { localPathOf, readVolume } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
 import { removeTree } from "./mounts.ts";
@@ -34,6 +36,8 @@ export interface ReclaimerOptions {
   /** Name of this node. */
   readonly node: string;
   readonly localPathRoot: string;
+  /** Reports that a volume was removed before the end of its undo. */
+  readonly onDiscarded: (volume: string, data: "deleted") => void;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -85,35 +89,41 @@ export class Reclaimer {
   }
 
   /**
-   * Removes the data of volumes that are kept for an undo until `isEnough` returns true. Takes the largest first, so
-   * that a tenant who fills the disk loses its own volumes before others do.
+   * Returns the volumes that are kept for an undo, for the owner of the disk. The largest comes first, so that a tenant
+   * who fills the disk loses its own volumes before others do.
    */
-  async discardKept(isEnough: () => Promise<boolean>): Promise<void> {
-    const { client, informer, localPathRoot, log, node } = this.options;
-    if (await isEnough()) return;
-    const kept: { volume: PersistentVolume; path: string; bytes: number }[] = [];
-    for (const volume of informer.list().filter(isKeptForUndo)) {
-      const path = localPathOf(volume, localPathRoot, node);
-      if (path !== undefined && !this.isBorrowed(path))
-        kept.push({ volume, path, bytes: await diskUsage([path], "bytes").catch(() => 0) });
-    }
-    for (const { volume, path, bytes } of kept.toSorted((a, b) => b.bytes - a.bytes)) {
-      const { name, uid, resourceVersion } = volume.metadata;
-      // The precondition excludes a concurrent undo, and the annotation a later one.
-      const body = { metadata: { uid, resourceVersion, annotations: { [VOLUME_DISCARDED]: "true" } } };
-      try {
-        // The cache may be from before a restore of the cluster's state.
-        const live = await readVolume(client, name);
-        if (live === undefined || mayBeBoundAgain(volume, live.revision)) continue;
-        assertRemovable(volume);
-        await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
-        await this.removeDirectory(volume, path);
-        log.warn("discarded deleted volume to free the disk", { volume: name, bytes });
-      } catch (thrown) {
-        log.warn("failed to discard deleted volume", { volume: name, err: errorFrom(thrown) });
-        if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) return;
+  stock(): Stock {
+    const { informer, localPathRoot, node } = this.options;
+    const list = async (): Promise<StockItem[]> => {
+      const items: StockItem[] = [];
+      for (const volume of informer.list().filter(isKeptForUndo)) {
+        const path = localPathOf(volume, localPathRoot, node);
+        if (path === undefined || this.isBorrowed(path) || !existsSync(path)) continue;
+        const bytes = await diskUsage([path], "bytes").catch(() => 0);
+        items.push({ kind: "DeletedVolume", bytes, remove: () => this.discard(volume, path) });
       }
-      if (await isEnough()) return;
+      return items.toSorted((a, b) => b.bytes - a.bytes);
+    };
+    return { kind: "DeletedVolume", folder: () => localPathRoot, list };
+  }
+
+  /** Skips a volume that has come into use. Throws the other errors of the API. */
+  private async discard(volume: PersistentVolume, path: string): Promise<void> {
+    const { client, log, onDiscarded } = this.options;
+    const { name, uid, resourceVersion } = volume.metadata;
+    // The precondition excludes a concurrent undo, and the annotation a later one.
+    const body = { metadata: { uid, resourceVersion, annotations: { [VOLUME_DISCARDED]: "true" } } };
+    try {
+      // The cache may be from before a restore of the cluster's state.
+      const live = await readVolume(client, name);
+      if (live === undefined || mayBeBoundAgain(volume, live.revision)) return;
+      assertRemovable(volume);
+      await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
+      await this.removeDirectory(volume, path);
+      onDiscarded(name, "deleted");
+    } catch (thrown) {
+      if (!hasCode(thrown, "Conflict") && !hasCode(thrown, "NotFound")) throw thrown;
+      log.warn("failed to discard deleted volume", { volume: name, err: errorFrom(thrown) });
     }
   }
 
