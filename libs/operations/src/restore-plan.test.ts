@@ -50,7 +50,7 @@ it("says what is lost, and permits a mix of instants only with a warning", () =>
     folders: [],
     spec: { backup: "b3", volumes: ["db", "up"] },
     consequence: expect.stringMatching(
-      /db, up with backup b3, which is 5h old. Everything written since 1970-01-01T03/,
+      /db, up with backup b3, which is 5h old. Everything written since 1970-01-01T03.* short of disk space, the undo ends/,
     ),
     warnings: [],
   });

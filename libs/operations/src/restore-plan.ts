@@ -122,7 +122,7 @@ export function planRestore(
     .map(({ name }) => `volume ${name} is in the backup, but is not restored, because it no longer exists`);
   return {
     spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
-    consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day.`,
+    consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day. If a node runs short of disk space, the undo ends earlier.`,
     warnings: [...mix, ...omitted].map((text) => `warning: ${text}`),
     folders: set.volumes.flatMap(({ claim }) => folderOf(claim) ?? []),
   };

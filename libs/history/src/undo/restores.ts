@@ -32,7 +32,7 @@ export async function planReversal(
   if (attempts.some((one) => one.status?.phase !== "Failed")) return nothingLeft(`${subject} is already undone.`);
   const loss =
     `The data of ${volumes.join(", ")} returns to its state before this change, and the pods restart. ` +
-    "The present data is kept for a day. Any other volumes stay as they are.";
+    "The present data is kept for a day, unless its node runs short of disk space. Any other volumes stay as they are.";
   return { name: `undo-${id}-${attempts.length + 1}`, spec: { undo, volumes, mixInstants: true }, loss };
 }
 

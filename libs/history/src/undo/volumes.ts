@@ -29,7 +29,7 @@ export function decideVolumeUndo({ change, before, after }: ChangeObjects, live?
   const current = desiredState(live);
   const desired = withField(current, ["spec", "replace"], request);
   const volumes = [live.metadata.name, ...(done.others ?? [])].join(", ");
-  const loss = `The data of ${volumes} returns to its state before this change, and the pods restart. The present data is kept for a day.`;
+  const loss = `The data of ${volumes} returns to its state before this change, and the pods restart. The present data is kept for a day, unless its node runs short of disk space.`;
   return {
     steps: [{ verb: "update", object: { ...change.object, uid }, current, desired }],
     losses: [loss],

@@ -200,7 +200,7 @@ function Undo({ id, namespace, onClose }: { id: string; namespace: string; onClo
   const entry = entries.find(({ changes }) => changes[0]?.command?.id === id);
   return (
     <p>
-      The replaced data is kept for a day. To return to it, run{" "}
+      The replaced data is kept for a day, unless its node runs short of disk space. To return to it, run{" "}
       <code>{command("tri", "undo", entry?.id, "-n", namespace)}</code>
       {entry && (
         <span onClick={onClose}>
