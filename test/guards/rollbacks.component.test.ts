@@ -1,7 +1,8 @@
 /** Goal: a rollback runs no task and makes no number, and a task runs only if it or a dependency has changed. */
 import { writeFileSync } from "node:fs";
 import { JOBS, type Job, PODS, PROJECTS, type Project } from "@trireme/api";
-import { afterAll, beforeEach, expect, it } from "vitest";
+import { afterAll, beforeEach, expect, it, vi } from "vitest";
+import { ImageApi } from "../../services/cli/src/projects/images/image-api.ts";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, failing, stop } = await startCluster();
@@ -111,4 +112,16 @@ it("takes a release that stayed for good once it works", async () => {
     await pods.delete(metadata.name!);
   await expect.poll(history, { timeout: 40_000 }).toBe("1 good, 2 good");
   expect((await projects().get(name)).status).not.toHaveProperty("rollbackRevision");
+});
+
+it("refuses a rollback to a revision whose image is gone before anything stops, unless it is forced", async () => {
+  await up(1);
+  await up(2);
+  const inspect = vi.spyOn(ImageApi.prototype, "inspect");
+  for (let call = 0; call < 3; call++) inspect.mockResolvedValueOnce({ status: "missing", message: "no node has it" });
+  const { generation } = (await projects().get(name)).metadata;
+  const message = "the image web1 of web is not available: no node has it";
+  for (const command of ["tri rollback --dry-run", "tri rollback"]) await expect(run(command)).rejects.toThrow(message);
+  expect((await projects().get(name)).metadata.generation).toBe(generation);
+  expect(await run("tri rollback --force")).toContain(`warning: ${message}`);
 });

@@ -1,10 +1,11 @@
+import type { KubeObject } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { PULLED, type Pin, type ServiceImage } from "@trireme/compose";
 import type { InspectRequest, Inspection } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { fakeApi } from "../testing/fake-api.ts";
 import { converted, fileOf } from "../testing/projects.ts";
-import { type PinOptions, deletePulled, pinImages } from "./pins.ts";
+import { type PinOptions, checkRollbackImages, deletePulled, pinImages } from "./pins.ts";
 
 const pinOf = (reference: string) => ({ image: "a", reference, architectures: ["amd64"], config: {} }) as Pin;
 const FOUND = { status: "found", image: pinOf("a@1") } as Inspection;
@@ -67,4 +68,47 @@ it("discards the results of `tri pull`", async () => {
   const { api, writes } = fakeApi();
   await deletePulled(api, "shop");
   expect(writes).toEqual([{ verb: "delete", resource: "configmaps", name: PULLED }]);
+});
+
+const OLD = "shop.trireme.local/web:1-sha256.111111111111";
+
+/** Checks a rollback that changes the images of `web` and of a task, and keeps that of `db`. */
+async function checkRollback(listed: { spare?: boolean } | undefined, result: Inspection | Error, isPlan = false) {
+  const workload = (kind: string, image: string): KubeObject =>
+    ({ kind, metadata: { name: image }, spec: { template: { spec: { containers: [{ image }] } } } }) as KubeObject;
+  const objects = [workload("Deployment", OLD), workload("Deployment", "db"), workload("Job", "task")];
+  const pins = { web: pinOf(OLD), db: pinOf("db"), task: pinOf("task") };
+  const requests: InspectRequest[] = [];
+  const { problems, warnings } = await checkRollbackImages(
+    { deployed: { members: [objects[1]!] }, version: { name: "shop", objects, inactive: [], pins } },
+    {
+      list: { architectures: [], images: listed ? [{ name: OLD, digest: "", ...listed }] : [] },
+      async inspect(request) {
+        requests.push(request);
+        if (result instanceof Error) throw result;
+        return result;
+      },
+      isPlan,
+    },
+  );
+  return { requests, refusals: problems.length, warnings: warnings.length };
+}
+
+it("inspects only the images that a rollback starts, and holds a spare one again unless it is a plan", async () => {
+  const requestsOf = async (spare: boolean, isPlan: boolean) =>
+    (await checkRollback({ spare }, { status: "unchanged" }, isPlan)).requests;
+  expect(await requestsOf(true, false)).toEqual([{ image: OLD, pull: "missing", dryRun: false }]);
+  expect([await requestsOf(true, true), await requestsOf(false, false)]).toMatchObject([
+    [{ dryRun: true }],
+    [{ dryRun: true }],
+  ]);
+});
+
+it("refuses a rollback whose image is gone, and only warns if a held one cannot be checked", async () => {
+  const missing = { status: "missing", message: "no other node has it" } as const;
+  const down = new TriremeError("ServiceUnavailable", "node2: not ready");
+  for (const listed of [undefined, { spare: true }, {}])
+    expect(await checkRollback(listed, missing)).toMatchObject({ refusals: 1 });
+  expect(await checkRollback({ spare: true }, down)).toMatchObject({ refusals: 1, warnings: 0 });
+  expect(await checkRollback({}, down)).toMatchObject({ refusals: 0, warnings: 1 });
 });

@@ -1,5 +1,5 @@
 /** Resolves the images of a project to fixed versions. */
-import { type Api, CONFIGMAPS, type ConfigMap } from "@trireme/api";
+import { type Api, CONFIGMAPS, type ConfigMap, type KubeObject, podImages, podSpecOf } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import {
   PULLED,
@@ -7,6 +7,7 @@ import {
   type Place,
   type ProjectVersion,
   type ServiceImage,
+  isPin,
   pinsByImage,
   platformMismatch,
   pulledPins,
@@ -17,6 +18,7 @@ import {
   type InspectRequest,
   type Inspection,
   type ProjectImageList,
+  heldImageName,
   projectImageName,
   projectOfImage,
   registryOf,
@@ -109,6 +111,43 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
     }
   }
   return { pins, problems: [...problems], warnings };
+}
+
+/**
+ * Checks that the nodes can get the images to which a rollback returns, since a service may stop before its new pod
+ * starts. Unless it is a plan, this also ends their time as spare images, so that no node deletes them meanwhile.
+ */
+export async function checkRollbackImages(
+  { deployed, version }: { deployed: { readonly members: readonly KubeObject[] }; version: ProjectVersion },
+  { inspect, isPlan, list }: Pick<PinOptions, "inspect" | "isPlan" | "list">,
+) {
+  // A rollback runs no task.
+  const imagesOf = (objects: readonly KubeObject[]): string[] =>
+    objects.flatMap((one) => (one.kind === "Job" ? [] : podImages({ spec: podSpecOf(one) })));
+  const running = imagesOf(deployed.members);
+  const needed = new Set(imagesOf(version.objects).filter((image) => !running.includes(image)));
+  const problems: { readonly id: "image-not-found"; readonly message: string; readonly fix: string }[] = [];
+  const warnings: string[] = [];
+  for (const [service, pin] of Object.entries(version.pins)) {
+    if (!isPin(pin) || !needed.delete(pin.reference)) continue;
+    const { image, reference } = pin;
+    const isHeld = list.images.some(({ name, spare }) => name === heldImageName(version.name, reference) && !spare);
+    const subject = `the image ${image} of ${service}`;
+    const refuse = (reason: string): void => {
+      const fix = "return to another revision, or deploy that version again from its files";
+      problems.push({ id: "image-not-found", message: `${subject} is not available: ${reason}`, fix });
+    };
+    try {
+      const result = await inspect({ image: reference, pull: "missing", dryRun: isPlan === true || isHeld });
+      if (result.status === "missing") refuse(result.message);
+    } catch (thrown) {
+      // All nodes hold this image, so one that fails must not block the way back.
+      if (isHeld) warnings.push(`cannot check ${subject}: ${errorFrom(thrown).message}`);
+      else if (hasCode(thrown, "ServiceUnavailable")) refuse(errorFrom(thrown).message);
+      else throw thrown;
+    }
+  }
+  return { problems, warnings };
 }
 
 async function inspectImage(

@@ -77,6 +77,11 @@ it("removes older images before a disk fills, and refuses a push that does not f
   const huge = await archiveOf("app:1", "huge", 150 * MIB);
   await expect(tri(`image push -n built ${huge}`)).rejects.toThrow("does not fit on the disk");
   expect(Math.min(...folders.map(freeBytes))).toBeGreaterThan(90 * MIB);
+  const { name } = (await nodes())[0]!;
+  expect(await tri(`top nodes ${name} --disk`)).toMatch(/\d\.\d MB +images and files of containers[^]* free/);
+  const { uid } = (await readyPod("built")).metadata;
+  await expect(tri("rollback built --to-revision 1")).rejects.toThrow("the image app:1 of web is not available");
+  expect((await readyPod("built")).metadata.uid).toBe(uid);
   await tri("rollback built");
   expect(await versionOf("built")).toBe("6");
   for (const filler of fillers) rmSync(filler);

@@ -70,7 +70,7 @@ function planned(reads: Reads, job: PlanJob): Promise<Planned> {
   const api = apiOver(reads);
   if ("compose" in job) return planCompose(api, reads, job);
   if ("members" in job) return planMembers(api, job.namespace, job);
-  if ("rollbackTo" in job) return planRollback(api, job.namespace, job.rollbackTo);
+  if ("rollbackTo" in job) return planRollback(api, reads, job);
   return planRemoval(api, job.namespace, job.removal.deleteVolumes);
 }
 

@@ -7,6 +7,7 @@ import {
   type Difference,
   type Plan,
   asMember,
+  checkRollbackImages,
   decodeVersion,
   defaultRollback,
   encodeVersion,
@@ -24,6 +25,7 @@ import {
   specOf,
   storeOf,
 } from "@trireme/release";
+import type { Reads } from "./reads.ts";
 import { refuse } from "./wording.ts";
 
 /** The lines for the caller, and the objects that request a release. */
@@ -85,16 +87,23 @@ export function linesOf({ changes }: Plan, differences: readonly Difference[]): 
 }
 
 /** `revision` is 0 for the previous good one. Throws NotFound if there is no such revision. */
-export async function planRollback(api: Api, name: string, revision: number): Promise<PlannedRequest> {
+export async function planRollback(
+  api: Api,
+  reads: Reads,
+  { namespace: name, rollbackTo: revision, dryRun }: { namespace: string; rollbackTo: number; dryRun: boolean },
+): Promise<PlannedRequest> {
   const deployed = await readDeployed(api, name);
   const target = revision || defaultRollback(deployed.revisions)?.revision;
   if (target === undefined) throw new TriremeError("NotFound", `${name} has no earlier good revision`);
   const plan = await planRelease(api, rollbackRequest(deployed, target));
   refuse(plan.obstacles.map((message) => ({ id: "conflict", message })));
+  const list = await reads.listImages();
+  const images = await checkRollbackImages(plan, { list, inspect: (one) => reads.inspect(one), isPlan: dryRun });
+  refuse(images.problems);
   const { source, secrets } = await encodeChecked(api, plan.version);
   return {
     changes: linesOf(plan, plan.differences),
-    warnings: [...plan.cautions],
+    warnings: [...plan.cautions, ...images.warnings],
     spec: { ...specOf(plan, randomUUID()), source, onFailure: "Keep" },
     secrets,
   };

@@ -7,13 +7,16 @@ import { isCompose } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { namedNamespace } from "../../kubectl/objects/scope.ts";
-import { createProgress } from "../../shared/progress.ts";
+import { type Progress, createProgress } from "../../shared/progress.ts";
+import { ImageApi } from "../../projects/images/image-api.ts";
 import { deploy, planDeploy } from "../../projects/project/deploy.ts";
 import { describeKeptRestrictions } from "@trireme/compose";
 import {
   type Deployed,
+  type ReleaseRequest,
   type Revision,
   changedNames,
+  checkRollbackImages,
   defaultRollback,
   describeCommit,
   hasReturned,
@@ -66,7 +69,7 @@ export function rollbackCommand(): Command {
     .option("--dry-run", "only show the changes")
     .option(
       "--force",
-      "also return to a revision whose services have more access to nodes or addresses, or other volumes",
+      "also return to a revision whose services have more access to nodes or addresses, other volumes, or no image",
     )
     .addHelpText("after", HELP);
   return withScope(withWaitOptions(command)).action(async (given: string | undefined, options: RollbackOptions) => {
@@ -118,6 +121,7 @@ async function rollBackProject(
   const progress = createProgress();
   const { dryRun, timeout } = options;
   if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
+  await checkImages(access, request, progress, options);
   if (data) await confirmRestore(data, options.yes || dryRun);
   printLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}`);
   if (found.commit) printLine(plainLine(`commit: ${describeCommit(found)}`));
@@ -128,6 +132,23 @@ async function rollBackProject(
   else if (data && found === history.at(-1)) printLine("That revision is the current one, so only its data changes.");
   else await printPlan(access.client, await planDeploy(access, desired, { progress }));
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
+}
+
+/** With `--force` a missing image is only a warning, since the other services may be worth the rollback. */
+async function checkImages(
+  { client }: Access,
+  request: ReleaseRequest,
+  progress: Progress,
+  { dryRun, force }: RollbackOptions,
+): Promise<void> {
+  const api = new ImageApi(client, request.version.name);
+  const { problems, warnings } = await checkRollbackImages(request, {
+    list: await api.list(),
+    inspect: (one) => api.inspect(one, progress),
+    isPlan: dryRun,
+  });
+  if (!force) rejectProblems(problems);
+  for (const text of [...problems.map(({ message }) => message), ...warnings]) progress.note(plainLine(`warning: ${text}`));
 }
 
 /** Any visitor can cause failed requests, so they must not decide how much data a rollback discards. */

@@ -1,8 +1,6 @@
 /** Converts a pasted file for the cluster, with the volumes and images that its project has there. */
 import { podSpecOf } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
 import { ComposeError, type Conversion, canonicalReport, dnsLabel, imageInfoOf } from "@trireme/compose";
-import { IMAGE_API_PATH, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/contracts";
 import {
   type ReleaseRequest,
   type Revision,
@@ -15,16 +13,11 @@ import {
   readDeployed,
 } from "@trireme/release";
 import { can } from "../../api/access.ts";
-import { request } from "../../api/http.ts";
+import { readImages } from "../../api/images.ts";
 import { api } from "../../api/operations.ts";
 import { list, readSecrets } from "../../api/release.ts";
 import { CLASSES, NODES, POLICIES } from "../../model/kinds.ts";
 import { type Pasted, convertPasted, loadPasted } from "../../model/pasted-project.ts";
-
-/** Longer than the timeout of an apiserver, whose error is the more precise one. */
-const INSPECT_REQUEST_MS = 70_000;
-/** Maximum duration of an inspection, which may pull the image. */
-const INSPECT_MS = 3_600_000;
 
 /** A release must equal the plan that was reviewed, so the first key of a project is derived from this. */
 const KEY_SEED = crypto.randomUUID();
@@ -68,24 +61,8 @@ async function resolveImages(
   history: readonly Revision[],
   { pins, report }: PlanOptions,
 ) {
-  const post = <T>(operation: string, body?: InspectRequest): Promise<T> =>
-    request(`${IMAGE_API_PATH}/${operation}`, {
-      method: "POST",
-      query: { namespace: name },
-      body,
-      timeoutMs: INSPECT_REQUEST_MS,
-    });
-  const inspect = async (body: InspectRequest): Promise<Inspection> => {
-    report(`Inspecting ${body.image}`);
-    for (const deadline = performance.now() + INSPECT_MS; performance.now() < deadline;) {
-      const result = await post<Inspection>("inspect", body);
-      if (result.status !== "pending") return result;
-      report(`${body.image}: ${result.message}`);
-    }
-    throw new TriremeError("Timeout", `timed out pulling ${body.image}`);
-  };
   const known = await knownPins(api, name, history);
-  const found = await pinImages(images, { known, inspect, isPlan: !pins, list: await post<ProjectImageList>("list") });
+  const found = await pinImages(images, { ...(await readImages(name, report)), known, isPlan: !pins });
   const [problem] = found.problems;
   if (problem === undefined) return found.pins;
   throw new ComposeError(

@@ -1,5 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
-import { planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
+import { checkRollbackImages, planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
+import { readImages } from "../../api/images.ts";
 import { api } from "../../api/operations.ts";
 import { release } from "../../api/release.ts";
 import { Confirm } from "../../components/action.tsx";
@@ -9,10 +10,15 @@ import { printable } from "../../model/format.ts";
 import { command } from "../../model/links.ts";
 
 export function Rollback({ name, revision, onClose }: { name: string; revision: number; onClose: () => void }) {
-  const prepare = async () => rollbackRequest(await readDeployed(api, name), revision);
+  const prepare = async (isPlan = false) => {
+    const request = rollbackRequest(await readDeployed(api, name), revision);
+    const { problems, warnings } = await checkRollbackImages(request, { ...(await readImages(name)), isPlan });
+    const deployed = { ...request.deployed, warnings: [...request.deployed.warnings, ...warnings] };
+    return { ...request, deployed, problems: [...request.problems, ...problems] };
+  };
   const { data: plan, error } = useQuery({
     queryKey: ["rollback", name, revision],
-    queryFn: async () => planRelease(api, await prepare()),
+    queryFn: async () => planRelease(api, await prepare(true)),
     // The plan must not change under its reader.
     staleTime: Infinity,
     gcTime: 0,
