@@ -84,7 +84,7 @@ describe("machines", () => {
     expect([[...restarting.begun], restarting.run(1).begun]).toEqual([[], ["node/node1"]]);
   });
 
-  it("a disk at the limit is one alert", () => {
+  it("a disk at the limit is one alert, whose fix shows what fills it", () => {
     const free = (gib: number) => {
       return {
         cluster: cluster({ disks: new Map([["node1", { capacityBytes: 100 * GIB, usedBytes: (100 - gib) * GIB }]]) }),
@@ -94,6 +94,7 @@ describe("machines", () => {
     expect(world.begun).toEqual([]);
     for (const gib of [7, 9, 7, 20]) world.run(60, free(gib));
     expect([world.begun, world.report.alerts]).toEqual([["disk/node1"], []]);
+    expect(world.run(600, free(1)).report.alerts).toMatchObject([{ fix: "tri top nodes node1 --disk" }]);
   });
 });
 
