@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [sim, sim-control, sim-projects, sim-data]
+        suite: [sim, sim-control, sim-projects, sim-data, sim-year]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:

@@ -75,6 +75,7 @@ export const SUITES: readonly Suite[] = [
   simulationSuite("sim-control", "the control plane", "test/sim/control/main.ts"),
   simulationSuite("sim-projects", "releases", "test/sim/control/projects/main.ts"),
   simulationSuite("sim-data", "users' data", "test/sim/data/main.ts"),
+  simulationSuite("sim-year", "400 days without an operator", "test/sim/year/main.ts"),
 ];
 
 /** Runs at low priority, since a busy machine does not affect virtual time. With SCHED_IDLE, it might never finish. */

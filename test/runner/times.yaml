@@ -15,6 +15,9 @@ sim-data --first=1: 118
 sim-data --seeds=2000: 5123
 sim-projects: unmeasured
 sim-projects --ci: 45
+sim-year: unmeasured
+sim-year --bugs: unmeasured
+sim-year --ci: 25
 soak: unmeasured
 test/applications/scenario.test.ts: unmeasured
 test/containers/checks.test.ts --fault kill the leader: 1

@@ -17,7 +17,6 @@ export { HELM_RELEASE, applicationNameOf, applicationsOf } from "./grouping.ts";
 export { releaseKeyOf } from "./probation.ts";
 export { suspectRelease } from "./release.ts";
 export { type Memory, decideReport } from "./report.ts";
-export { SAFEGUARDS } from "./safeguards/table.ts";
 export { NO_CONTROLLERS, type Outage, isOfControlPlane, lostMajority, rejectedWrites, serverOf } from "./servers.ts";
 export * from "./site.ts";
 export {

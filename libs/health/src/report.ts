@@ -23,7 +23,7 @@ import { type Capacity, assessLoad, withoutRushErrors } from "./overload/assess.
 import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
-import { SAFEGUARDS, decideSafeguards } from "./safeguards/table.ts";
+import { decideSafeguards } from "./safeguards/table.ts";
 import { serverFindings } from "./servers.ts";
 import { assessService, settingsFindings } from "./service.ts";
 import { bounded } from "./text.ts";
@@ -66,15 +66,9 @@ const USUAL_MS = 3_600_000;
 
 /**
  * Returns the content of a namespace's report. The next call needs its `alerts`, `applications`, `probation` and
- * `safeguards` in `previous`, and its `memory`. It is due when a fact changes, or at `wakeAt`. A simulation can leave
- * a type of safeguard out of `table`.
+ * `safeguards` in `previous`, and its `memory`. It is due when a fact changes, or at `wakeAt`.
  */
-export function decideReport(
-  facts: HealthFacts,
-  previous: HealthReport | undefined,
-  memory?: Memory,
-  table = SAFEGUARDS,
-): Decision {
+export function decideReport(facts: HealthFacts, previous: HealthReport | undefined, memory?: Memory): Decision {
   const { cluster, now } = facts;
   const timers = new Timers(memory?.timers ?? new Map(), now);
   const isDraining = [...facts.nodes.values()].some(({ spec }) => spec?.unschedulable);
@@ -108,7 +102,7 @@ export function decideReport(
   });
   const capacities = new Map(loaded.flatMap((one) => one.capacities));
   const machines = cluster ? machineFindings(context, cluster) : [];
-  const { findings: lapses, safeguards } = decideSafeguards(context, previous?.safeguards ?? [], table);
+  const { findings: lapses, safeguards } = decideSafeguards(context, previous?.safeguards ?? []);
   const alerts = decideAlerts(context, [
     ...machines,
     ...(cluster ? serverFindings(context, cluster, machines) : []),

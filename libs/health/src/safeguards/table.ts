@@ -12,7 +12,7 @@ import type { Row, RowContext } from "./row.ts";
 type SafeguardTable = Readonly<Record<string, (context: RowContext) => Row[]>>;
 
 /** A report lists the rows in this order, so the types that need `sinceOf` precede those with many rows. */
-export const SAFEGUARDS: SafeguardTable = {
+const SAFEGUARDS: SafeguardTable = {
   Verification: verificationRows,
   Prune: pruneRows,
   Repository: repositoryRows,
@@ -40,7 +40,6 @@ const isTime = (ms: number | undefined): ms is number => ms !== undefined && ms 
 export function decideSafeguards(
   context: Context,
   before: readonly Safeguard[],
-  table: SafeguardTable,
 ): { readonly safeguards: Safeguard[]; readonly findings: Finding[] } {
   const { now, timers } = context;
   const earlier = new Map(before.map((one) => [one.id, one]));
@@ -48,7 +47,7 @@ export function decideSafeguards(
     const row = earlier.get(id);
     return row !== undefined && (row.state === "Off") === isOff ? Math.min(now, Date.parse(row.since)) : now;
   };
-  const rows = Object.entries(table).flatMap(([type, rowsOf]) =>
+  const rows = Object.entries(SAFEGUARDS).flatMap(([type, rowsOf]) =>
     rowsOf({ ...context, sinceOf }).map((row) => ({ ...row, type })),
   );
   const safeguards: Safeguard[] = [];
