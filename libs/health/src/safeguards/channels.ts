@@ -33,7 +33,8 @@ function channelRow({ namespace, now }: Context, channel: NotificationChannel): 
   const row = { id: `channel/${name}`, subject: `channel ${name}`, lastSuccessAt };
   if (!error) return row;
   const summary = `channel ${name} gets no messages`;
-  const fix = namespace === CLUSTER_CHANNELS ? sh`tri notify test ${name}` : sh`tri notify test ${name} -p ${namespace}`;
+  const fix =
+    namespace === CLUSTER_CHANNELS ? sh`tri notify test ${name}` : sh`tri notify test ${name} -p ${namespace}`;
   const reason = quoted(error);
   const failure: Lapse = { type: "ChannelFailing", severity: "Warning", summary, reason, fix, delayMs: FAILING_MS };
   return { ...row, failure, warning: { text: `${summary}: ${error}`, fix } };

@@ -142,14 +142,19 @@ describe("channels", () => {
   it("that fail are a warning at once, and an alert instead after ten minutes", () => {
     const blog = world({ channels: [channel("mail", { error: "refused" })] });
     expect([warningsOf(blog), blog.report.alerts]).toEqual([["channel mail gets no messages: refused"], []]);
-    expect(blog.run(600).report.alerts).toMatchObject([{ type: "ChannelFailing", fix: "tri notify test mail -p blog" }]);
+    expect(blog.run(600).report.alerts).toMatchObject([
+      { type: "ChannelFailing", fix: "tri notify test mail -p blog" },
+    ]);
     expect(warningsOf(blog)).toEqual([]);
   });
 });
 
 describe("a move", () => {
   const marked = (...states: string[]) => ({
-    claims: states.map((state) => ({ metadata: { name: "c", annotations: { [contracts.MOVE_STATE]: state } }, spec: {} })),
+    claims: states.map((state) => ({
+      metadata: { name: "c", annotations: { [contracts.MOVE_STATE]: state } },
+      spec: {},
+    })),
   });
   const renewed = (resourceVersion: number) => ({
     moveLease: { metadata: { name: contracts.MOVE_LEASE, resourceVersion: String(resourceVersion) }, spec: {} },
@@ -175,7 +180,9 @@ describe("a move", () => {
 });
 
 it("a report with only safeguards does not change the texts of another", () => {
-  const blog = world({ channels: [{ metadata: { name: "mail" }, spec: { secretName: "s" }, status: { error: "no" } }] });
+  const blog = world({
+    channels: [{ metadata: { name: "mail" }, spec: { secretName: "s" }, status: { error: "no" } }],
+  });
   const system = { ...world({ cluster: cluster() }).report, metadata: { name: "kube-system" } };
   expect(verdictOf([blog.run(600).report, system]).summary).toBe("channel mail gets no messages");
 });

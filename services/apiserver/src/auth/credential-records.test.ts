@@ -35,12 +35,18 @@ it("ends only the own oldest sessions of a user with too many", async () => {
 
 it("records the use of a certificate once a day", async () => {
   let hours = 0;
-  const { store, cache, records } = open({ ...systemClock, now: () => hours * 3600_000, monotonic: () => hours * 3600_000 });
+  const { store, cache, records } = open({
+    ...systemClock,
+    now: () => hours * 3600_000,
+    monotonic: () => hours * 3600_000,
+  });
   await cache.start();
   for (hours of [1, 20, 25]) {
     records.observe({ ...of("ann"), key: "k" });
     await cache.waitFor(await store.readRevision(), 10_000);
-    await expect.poll(() => records.list()).toMatchObject([{ time: 3600_000, usedAt: (hours < 25 ? 1 : 25) * 3600_000 }]);
+    await expect
+      .poll(() => records.list())
+      .toMatchObject([{ time: 3600_000, usedAt: (hours < 25 ? 1 : 25) * 3600_000 }]);
   }
 });
 
@@ -50,6 +56,6 @@ it("ends a later certificate for a key that a revoked user has used", async () =
   const synced = async () => cache.waitFor(await store.readRevision(), 10_000);
   await records.add({ ...of("ann"), key: "stolen" }).then(synced);
   await records.revokeUser("ann").then(synced);
-  const later = (key: string) => records.isRevoked({ ...of("ann"), issuedAt: clock.now() + 1000, key }, false);
+  const later = (key: string) => records.isRevoked({ ...of("ann"), issuedAt: Date.now() + 1000, key }, false);
   expect([await later("stolen"), await later("new")]).toEqual([true, false]);
 });

@@ -77,7 +77,8 @@ export class CredentialRecords {
     const { credential: recorded, usedAt = 0 } = this.cached(path) ?? {};
     const isOutdated = credential.key !== undefined && clock.now() - usedAt >= USE_EVERY_MS;
     const expiresAt = recorded?.expiresAt ?? 0;
-    if (!cache.synced || expiresAt > credential.expiresAt || (expiresAt === credential.expiresAt && !isOutdated)) return;
+    if (!cache.synced || expiresAt > credential.expiresAt || (expiresAt === credential.expiresAt && !isOutdated))
+      return;
     if (clock.monotonic() - (this.recordedAt.get(path) ?? -Infinity) < RECORD_EVERY_MS) return;
     this.recordedAt.set(path, clock.monotonic());
     this.add(credential).catch((err: unknown) => log.warn("failed to record credential", { err }));

@@ -89,7 +89,8 @@ export async function renewOwnKubeconfig(
   const read = (): string[] => (existsSync(path) ? clientCertificatesOf(readFileSync(path, "utf8")) : []);
   const before = read();
   if (!(await renewKubeconfig(path, readCa(sharedFolderOf(pkiDir), "ca"), nowMs))) return false;
-  for (const cert of new Set(before).difference(new Set(read())))
+  const kept = read();
+  for (const cert of before.filter((one) => !kept.includes(one)))
     await records.forget(credentialOfCertificate(new X509Certificate(cert).toLegacyObject()));
   return true;
 }

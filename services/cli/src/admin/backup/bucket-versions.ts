@@ -2,7 +2,7 @@
 import { createHmac, hash } from "node:crypto";
 import { once } from "node:events";
 import * as http from "node:http";
-import * as https from "node:https";
+import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import { errorFrom } from "@trireme/base";
 import { proxyVariables } from "@trireme/contracts";
 import type { Credentials } from "../../projects/volumes/backup-settings.ts";
@@ -34,7 +34,7 @@ export async function checkVersions(root: string, credentials: Credentials): Pro
 }
 
 async function send(method: string, url: URL, credentials: Credentials): Promise<http.IncomingMessage> {
-  const { Agent, request } = url.protocol === "https:" ? https : http;
+  const { Agent, request } = url.protocol === "https:" ? { Agent: HttpsAgent, request: httpsRequest } : http;
   const agent = new Agent({ proxyEnv: proxyVariables(process.env) });
   const headers = signedHeaders(method, url, credentials, Date.now());
   try {

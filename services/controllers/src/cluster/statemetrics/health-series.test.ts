@@ -10,7 +10,7 @@ it("exports the state and the times of each safeguard", () => {
   ];
   const out = new Exposition();
   healthSeries(out, [{ metadata: { name: "blog" }, safeguards }]);
-  expect(out.toString().match(/^tri_safeguard.*/gm)).toEqual([
+  expect(out.text().match(/^tri_safeguard.*/gm)).toEqual([
     'tri_safeguard_state{namespace="blog",id="prune",type="Prune",state="Active"} 1',
     'tri_safeguard_state{namespace="blog",id="token/ci",type="Token",state="Active"} 1',
     'tri_safeguard_last_success_timestamp_seconds{namespace="blog",id="prune",type="Prune"} 60',

@@ -26,6 +26,7 @@ import { StatusLabel } from "../../components/status.tsx";
 import { type Column, Table, filtered } from "../../components/table.tsx";
 import { formatAge, formatUser, printable } from "../../model/format.ts";
 import { ACCOUNTS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
+import type { Tone } from "../../model/status.ts";
 import { ActionButton } from "../recovery/actions.tsx";
 
 interface Props {
@@ -176,7 +177,7 @@ export function Backups() {
   );
 }
 
-const SAFEGUARD_TONES = { Active: "ok", Expiring: "warning", Lapsed: "failed", Off: "idle" } as const;
+const SAFEGUARD_TONES: Readonly<Record<string, Tone>> = { Active: "ok", Expiring: "warning", Lapsed: "failed" };
 
 export function Safeguards() {
   const { doubt, items, state } = useReports();
@@ -184,7 +185,7 @@ export function Safeguards() {
   const rows = (verdictOf(items).safeguards ?? []).map((one) => ({ ...one, key: `${one.namespace}/${one.id}` }));
   type Row = (typeof rows)[number];
   const timeOf = (text = ""): number => Date.parse(text) || 0;
-  const label = (row: Row) => <StatusLabel status={{ tone: SAFEGUARD_TONES[row.state], label: row.state }} />;
+  const label = (row: Row) => <StatusLabel status={{ tone: SAFEGUARD_TONES[row.state] ?? "idle", label: row.state }} />;
   const success = (row: Row) => row.lastSuccessTime && <Age of={timeOf(row.lastSuccessTime)} ago />;
   const expiry = (row: Row) => row.expiryTime && <Expiry time={timeOf(row.expiryTime)} warnMs={0} />;
   return (
