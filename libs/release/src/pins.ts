@@ -128,7 +128,7 @@ export async function checkRollbackImages(
   const needed = new Set(imagesOf(version.objects).filter((image) => !running.includes(image)));
   const problems: { readonly id: "image-not-found"; readonly message: string; readonly fix: string }[] = [];
   const warnings: string[] = [];
-  for (const [service, pin] of Object.entries(version.pins)) {
+  for (const [service, pin] of Object.entries(version.pins ?? {})) {
     if (!isPin(pin) || !needed.delete(pin.reference)) continue;
     const { image, reference } = pin;
     const isHeld = list.images.some(({ name, spare }) => name === heldImageName(version.name, reference) && !spare);

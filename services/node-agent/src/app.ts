@@ -169,10 +169,8 @@ export class Agent {
     this.network = new Network({ ...shared, ...own, lostNodes: this.lostNodes, archive: this.kubelet.archive });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
-    const fits = async (bytes: number): Promise<boolean> =>
-      (await this.kubelet.disk.makeRoom(dir, bytes, "copy")) && hasRoom(dir, settings.current, bytes);
     const { cluster } = this;
-    this.repositories = createRepositories({ ...shared, node, dir, tls, cluster, settings, hasRoom: fits });
+    this.repositories = createRepositories({ ...shared, node, dir, tls, cluster, settings, hasRoom: this.fitsBackup });
     this.data = this.createData();
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
@@ -182,6 +180,12 @@ export class Agent {
 
   private readonly quarantine: ImageSharingOptions["quarantine"] = {
     run: (...call) => this.kubelet.quarantine.run(...call),
+  };
+
+  /** Makes room for a part of another node's backup, and returns whether it fits. */
+  private readonly fitsBackup = async (bytes: number): Promise<boolean> => {
+    const { disk, settings } = this.kubelet;
+    return (await disk.makeRoom(this.config.dir, bytes, "copy")) && hasRoom(this.config.dir, settings.current, bytes);
   };
 
   private readonly runFor = <T>(namespace: string, job: () => Promise<T>): Promise<T> =>

@@ -85,6 +85,7 @@ function createNode() {
     dir,
     disk,
     settings,
+    client: { resource: () => ({}) },
     informers: { volumes },
     store: new SnapshotStore({ ...shared, cacheDir: join(dir, "restic") } as unknown as SnapshotStoreOptions),
     events: {
@@ -105,10 +106,9 @@ function createNode() {
       store: { restore: async (_: unknown, _id: string, to: string) => write(join(to, "shop/data"), mebibytes) },
     } as unknown as PhaseOptions;
     const volume = { ...list[0]!, metadata: { ...list[0]!.metadata, annotations } };
-    for (const phase of ["Checking", "Preparing"]) {
-      const request = { id: "r2", source: "snapshot", isFromCopies: true, snapshots, phase } as Replacement;
-      await new Phase(options, request, [volume], new AbortController().signal).run();
-    }
+    const request = { id: "r2", source: "snapshot", isFromCopies: true, snapshots } as unknown as Replacement;
+    for (const phase of ["Checking", "Preparing"] as const)
+      await new Phase(options, { ...request, phase }, [volume], new AbortController().signal).run();
   }
   const lost = (): string[] => Object.keys(files).filter((path) => !existsSync(join(dir, path)));
   return { dir, disk, events, lost, restore, volumes };

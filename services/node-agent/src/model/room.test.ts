@@ -48,7 +48,8 @@ it("deletes all that it may before a pod is evicted, but only images in the peri
 });
 
 it("deletes images from a usage of 85 % on until it is 80 %, and nothing else for that", () => {
-  const wanted = (free: number, bytes = 0): number => needOf("image", bytes, { total: 1000, free, reserve: 100 }).wanted;
+  const wanted = (free: number, bytes = 0): number =>
+    needOf("image", bytes, { total: 1000, free, reserve: 100 }).wanted;
   expect([wanted(151), wanted(150), wanted(200, 50)]).toEqual([100, 200, 250]);
   expect(plan("image", 50, 150)).toEqual(upTo("SpareImage"));
 });

@@ -97,7 +97,11 @@ export class Agent {
       tokens: { get: notSimulated },
     });
     const retention = new RetentionClock({ ...shared, file: undefined });
-    const owner = new DiskOwner({ stocks: () => this.data.stocks, readDisk: (at) => readDisk(at, options.settings), log });
+    const owner = new DiskOwner({
+      stocks: () => this.data.stocks,
+      readDisk: (at) => readDisk(at, options.settings),
+      log,
+    });
     const freeDisk = (): Promise<boolean> => owner.makeRoom(DIR, 0, "pressure");
     this.data = new NodeData({
       ...shared,

@@ -148,7 +148,8 @@ async function checkImages(
     isPlan: dryRun,
   });
   if (!force) rejectProblems(problems);
-  for (const text of [...problems.map(({ message }) => message), ...warnings]) progress.note(plainLine(`warning: ${text}`));
+  for (const text of [...problems.map(({ message }) => message), ...warnings])
+    progress.note(plainLine(`warning: ${text}`));
 }
 
 /** Any visitor can cause failed requests, so they must not decide how much data a rollback discards. */

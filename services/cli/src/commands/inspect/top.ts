@@ -52,7 +52,9 @@ export function topCommand(): Command {
     .description("show the CPU and memory usage of pods or nodes, live on a terminal")
     .argument("[names...]", "[pods] [SERVICE or POD...], or nodes [NODE...]")
     .option("--containers", "one row for each container")
-    .addOption(new Option("--disk", "with nodes, show what fills their disks").conflicts(["containers", "sortBy", "output"]))
+    .addOption(
+      new Option("--disk", "with nodes, show what fills their disks").conflicts(["containers", "sortBy", "output"]),
+    )
     .addOption(new Option("--sort-by <resource>", "highest usage first").choices(["cpu", "memory"]))
     .option("--no-stream", "print once, even on a terminal")
     .option("--no-headers", "omit the header of the table")
@@ -61,7 +63,8 @@ export function topCommand(): Command {
     inScope(options, async (scope) => {
       const [first = "", ...rest] = words;
       const isNodes = /^(?:no|nodes?)$/.test(first);
-      if (options.disk && !isNodes) throw cliError("usage", "--disk needs nodes", { fix: "run `tri top nodes --disk`" });
+      if (options.disk && !isNodes)
+        throw cliError("usage", "--disk needs nodes", { fix: "run `tri top nodes --disk`" });
       if (options.disk) return showDisks(scope, rest, options);
       const sample = (): Promise<Sample> =>
         isNodes ? sampleNodes(scope, rest) : samplePods(scope, /^(?:po|pods?)$/.test(first) ? rest : words, options);

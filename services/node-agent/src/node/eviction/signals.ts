@@ -45,7 +45,10 @@ export async function diskThresholds(
 
 /** Measures the disk of `dir` for its owner. */
 export async function readDisk(dir: string, settings: ClusterSettings): Promise<Disk & { lacksInodes: boolean }> {
-  const [{ bavail, blocks, bsize, ffree, files }, least] = await Promise.all([statfs(dir), diskThresholds(dir, settings)]);
+  const [{ bavail, blocks, bsize, ffree, files }, least] = await Promise.all([
+    statfs(dir),
+    diskThresholds(dir, settings),
+  ]);
   const lacksInodes = files > 0 && ffree < least.inodes;
   return { total: blocks * bsize, free: bavail * bsize, reserve: least.bytes, lacksInodes };
 }

@@ -162,7 +162,9 @@ export class Phase {
     if (!(await target.isEmpty())) throw invalid(`the volume ${to.volume.metadata.name} of the class ${ref} has data`);
     await target.checkWritable();
     const { used } = await source.measure();
-    const fits = isFolder(to) ? await this.options.hasRoom(to.live.path, used, "copy") : used <= (await target.measure()).free;
+    const fits = isFolder(to)
+      ? await this.options.hasRoom(to.live.path, used, "copy")
+      : used <= (await target.measure()).free;
     if (!fits) throw invalid(`the new volume has no room for the data of ${nameOf(from.volume)}`);
     return { message: `moved to the class ${ref}` };
   }

@@ -45,7 +45,10 @@ it("discards the largest kept volumes first, and none that a claim or a pod has"
   } as unknown as ReclaimerOptions);
   const left = (): string[] => Object.keys(sizes).filter((name) => existsSync(join(root, name)));
   for (const item of await reclaimer.stock().list()) await item.remove(Infinity);
-  expect([left(), discarded]).toEqual([["used", "rebound", "restored", "bound"], ["large", "small"]]);
+  expect([left(), discarded]).toEqual([
+    ["used", "rebound", "restored", "bound"],
+    ["large", "small"],
+  ]);
 });
 
 it("keeps the folder of a deleted volume while another project has a claim for it", async () => {
