@@ -18,8 +18,8 @@ export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 /** Packages that provide the same programs. */
 const ALTERNATIVES: Readonly<Record<string, string>> = { "busybox-static": "busybox | iputils-arping" };
 const REQUIRED = distributionPrograms(true);
-/** For the network of a local cluster, and for backups. */
-const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rsync"];
+/** For the network of a local cluster, for backups, and to return free memory. RHEL has jemalloc only in EPEL. */
+const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rsync", "libjemalloc.so.2"];
 /** The libraries that Node and the runtime link. */
 const LIBRARIES = [`libc6 (>= ${GLIBC})`, "libgcc-s1", "libseccomp2", "libstdc++6"];
 /** The programs whose Debian packages start a service. */

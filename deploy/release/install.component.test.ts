@@ -149,6 +149,15 @@ it("installs missing packages with dnf, by their names there, and labels the lau
   expect(done.stdout).toMatch(/^dnf install -y \S+ conntrack-tools\n[^]*^chcon -t bin_t \S+\/tri\n.* is installed\n$/m);
 });
 
+it("installs only a missing library, and continues with a warning if the distribution lacks it", () => {
+  const done = sh(`mkdir bin; PATH=$PWD/bin:$PATH
+    printf '#!/bin/sh\\necho dnf $*; false' >bin/dnf; chmod +x bin/dnf
+    sed -i 's/has dpkg-query/false/; s/^RECOMMENDED=.*/RECOMMENDED="a:glibc:libc.so.6\\nb:jemalloc:libabsent.so.2"/' install.sh
+    sh install.sh ${FILE}`);
+  expect(done.stdout).toMatch(/^dnf install -y \S+ jemalloc\nTrireme 1.0.0 is installed\n$/);
+  expect(done.stderr).toContain("warning: jemalloc is not installed; without it, Trireme keeps more memory");
+});
+
 describe("beside other installers", () => {
   /** dpkg runs, and has a lock, until the file `done` exists. One package is missing. */
   const BUSY = `mkdir -p bin var/lib/dpkg/updates; PATH=$PWD/bin:$PATH; touch var/lib/dpkg/updates/0000

@@ -38,6 +38,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/confinement.component.test.ts": ["containers", "mount"],
   "libs/machine/src/firewall/perimeter.component.test.ts": ["containers", "ip", "nft"],
   "libs/machine/src/mounts/": ["containers", "mount"],
+  "libs/machine/src/processes/jemalloc.component.test.ts": ["libjemalloc.so.2"],
   "libs/pki/src/request.component.test.ts": ["openssl"],
   "services/apiserver/src/auth/client-certificate.component.test.ts": ["/usr/bin/python3", PYOPENSSL],
   "services/node-agent/src/cluster/peer-identity.component.test.ts": ["/usr/bin/python3", PYOPENSSL],

@@ -19,7 +19,7 @@ GLIBC=@GLIBC@
 CHECKSUMS="@CHECKSUMS@"
 # Packages: the name for apt, the name for dnf, and the programs of which one shows that it is installed.
 PACKAGES="@PACKAGES@"
-# Only a local cluster and backups need these.
+# A machine starts without these.
 RECOMMENDED="@RECOMMENDED@"
 PREFIX=/usr/local
 TARGET=$PREFIX/lib/trireme
@@ -40,7 +40,13 @@ fail() {
   exit 1
 }
 
-has() { command -v "$1" >/dev/null; }
+# has NAME: whether a program or a library is installed.
+has() {
+  case $1 in
+    *.so.*) ldconfig -p | grep -qF "$1 (" ;;
+    *) command -v "$1" >/dev/null ;;
+  esac
+}
 
 has_apt() { [ "$manager" = apt ]; }
 
@@ -282,8 +288,11 @@ keep_packages() {
 install_recommended() {
   for package in $(missing_packages "$RECOMMENDED"); do
     if add_packages "$package"; then continue; fi
-    effect="backups fail"
-    [ "$package" != slirp4netns ] || effect="a local cluster needs \`tri up --offline\`"
+    case $package in
+      slirp4netns) effect="a local cluster needs \`tri up --offline\`" ;;
+      *jemalloc*) effect="Trireme keeps more memory after many releases" ;;
+      *) effect="backups fail" ;;
+    esac
     echo "warning: $package is not installed; without it, $effect" >&2
   done
 }

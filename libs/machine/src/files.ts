@@ -8,6 +8,7 @@ import { type Machine, isNode } from "./machine.ts";
 import { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 import { withDropIns } from "./processes/containerd-drop-ins.ts";
 import { prepareContainerd } from "./processes/containerd-launch.ts";
+import { canPreloadJemalloc } from "./processes/jemalloc.ts";
 import { isOutdated } from "./processes/outdated.ts";
 import { readLivePid } from "./processes/process-id.ts";
 import {
@@ -89,7 +90,8 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
       mkdirSync(`${host.dir}/${dir}`, { recursive: true });
     configureContainerd(host);
   }
-  const installed = { ...programs, ...(isNode(host) && { runtimeReleases: runtimeReleases() }) };
+  const hasJemalloc = file !== undefined && canPreloadJemalloc(programs.node);
+  const installed = { ...programs, hasJemalloc, ...(isNode(host) && { runtimeReleases: runtimeReleases() }) };
   const children = file === undefined ? childrenBeforeJoin(host) : childrenOf(file, host, installed);
   const spec: SupervisorSpec = {
     name: host.name,

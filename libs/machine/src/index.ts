@@ -127,6 +127,7 @@ export {
 } from "./processes/processes.ts";
 export { containerdCommand, prepareContainerd, runtimeCgroupOf } from "./processes/containerd-launch.ts";
 export { USERNS_BUNDLE, USERNS_HANDLER } from "./processes/userns-runtime.ts";
+export { canPreloadJemalloc } from "./processes/jemalloc.ts";
 export { removedReason } from "./processes/removed.ts";
 export {
   type SandboxMount,

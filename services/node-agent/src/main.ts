@@ -7,6 +7,9 @@ import { agentFlags } from "./config.ts";
 /** Graceful shutdown timeout, after which the process exits anyway. Running pods are unaffected. */
 const STOP_MS = 5000;
 
+// jemalloc is for this process. The programs that it runs are short-lived, and some enter the root of a container.
+delete process.env["LD_PRELOAD"];
+
 const config = parseConfigOrExit("node-agent", agentFlags);
 const log = createLogger("node-agent", { keys: { node: config.name, cluster: config.clusterName } });
 // Deadlines and backoffs in memory are wall-clock times. The supervisor starts the next process.

@@ -31,6 +31,16 @@ describe("processes", () => {
     expect(names(node1)).toEqual(["containerd", "agent", "dns", "ingress", "relay", "udp-relay", "monitor"]);
   });
 
+  it("preloads jemalloc into the store, control and the agent, and only if the machine has it", () => {
+    const machine = { ...server1, withNode: true };
+    const preloading = (hasJemalloc: boolean): string[] =>
+      childrenOf(fileOf(machine), machine, { ...programs, hasJemalloc })
+        .filter(({ env }) => env?.["LD_PRELOAD"] !== undefined)
+        .map(({ name }) => name);
+    expect(preloading(true)).toEqual(["store", "control", "agent"]);
+    expect(preloading(false)).toEqual([]);
+  });
+
   it("never lets a store found a cluster, and lets it replace its member once it has had one", () => {
     const founder = firstServerFile(server1, "local");
     for (const [file, replaces] of [

@@ -7,6 +7,7 @@ import { type HostFile, hasHadStore, initialStore } from "../host-file.ts";
 import { ALLOW_LIST_FILES, type Machine, POD_NAMESPACES, PORTS, isNode } from "../machine.ts";
 import { findProgram } from "../required-programs.ts";
 import { containerdCommand } from "./containerd-launch.ts";
+import { JEMALLOC_ENVIRONMENT } from "./jemalloc.ts";
 import { removedFileOf } from "./removed.ts";
 import { USERS } from "./sandbox.ts";
 import { type ChildSpec, SPEC_VERSION, type Sandbox, type SupervisorSpec } from "./supervisor-spec.ts";
@@ -21,6 +22,8 @@ export interface Programs {
   readonly withoutNats?: boolean;
   /** The versions that a node reports. As a flag of the agent, they make an upgrade of the runtime restart it. */
   readonly runtimeReleases?: string;
+  /** Whether Node runs with the machine's jemalloc. */
+  readonly hasJemalloc?: boolean;
 }
 
 /** High priority, so that other processes do not delay heartbeats. Ignored without CAP_SYS_NICE. */
@@ -42,7 +45,7 @@ const BACKGROUND_THREADS = Math.max(1, Math.min(4, availableParallelism() - 1));
 const NODE_FLAGS = ["--disable-warning=ExperimentalWarning", "--expose-gc", `--v8-pool-size=${BACKGROUND_THREADS}`];
 
 /**
- * Makes malloc return a freed buffer of `mappedKib` or more to the kernel, and reuse smaller ones. Unless the
+ * Makes glibc's malloc return a freed buffer of `mappedKib` or more to the kernel, and reuse smaller ones. Unless the
  * thresholds are fixed, glibc raises them up to 32 MiB after a large allocation.
  */
 const mallocSettings = (mappedKib: number, spareKib: number) => ({
@@ -57,6 +60,9 @@ export const NODE_ENVIRONMENT = mallocSettings(64, 128);
 /** Fresh pages would take a fifth of the CPU time of a large write. The blocks of `BlockAllocator` are still mapped. */
 export const STORE_ENVIRONMENT = mallocSettings(512, 4096);
 const CONTROL_ENVIRONMENT = mallocSettings(2048, 4096);
+
+/** The processes that get jemalloc. Their settings for glibc apply on a machine without it. */
+const WITH_JEMALLOC: ReadonlySet<string> = new Set(["store", "control", "agent"]);
 
 /**
  * With a limit of 2 GiB or more, V8 lets a heap grow fourfold between collections instead of twofold. On small machines
@@ -85,6 +91,9 @@ const CONTROL_NODE_FLAGS = [
   "--initial-old-space-size=56",
   "--heap-growing-percent=60",
 ];
+
+/** Without a limit, the young generation is most of the agent's growth during a burst of releases. */
+const AGENT_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=4"];
 
 /** Node flags for processes that hold little state and need only a small young generation. */
 export const SMALL_NODE_FLAGS = [...NODE_FLAGS, "--max-semi-space-size=2"];
@@ -143,7 +152,12 @@ export function jobSocketOf(host: Pick<Machine, "dir">): string {
 export function childrenOf(file: HostFile, host: Machine, programs: Programs): ChildSpec[] {
   const server = host.role === "server" ? serverChildren(file, host, programs) : [];
   const node = isNode(host) && file.phase === "joined" ? nodeChildren(file, host, programs) : childrenBeforeJoin(host);
-  return [...server, ...node, ...(file.phase === "joined" ? [monitor(host, programs)] : [])];
+  const children = [...server, ...node, ...(file.phase === "joined" ? [monitor(host, programs)] : [])];
+  return programs.hasJemalloc ? children.map(withJemalloc) : children;
+}
+
+function withJemalloc(spec: ChildSpec): ChildSpec {
+  return WITH_JEMALLOC.has(spec.name) ? { ...spec, env: { ...spec.env, ...JEMALLOC_ENVIRONMENT } } : spec;
 }
 
 /** The monitor has a high priority, so that a busy machine still responds. */
@@ -238,22 +252,23 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
     `--servers-file=${serversFileOf(host)}`,
     `--cluster-dns-domain=cluster.local`,
   ];
+  const agent = [
+    ...common,
+    `--dir=${host.dir}`,
+    `--cri-socket=${criSocketOf(host)}`,
+    `--cgroup-parent=${host.cgroup}/pods`,
+    ...(programs.runtimeReleases === undefined ? [] : [`--runtime-releases=${programs.runtimeReleases}`]),
+    `--cluster-name=${file.cluster}`,
+    `--shutdown-file=${shutdownFileOf(host)}`,
+    ...(host.role === "server" ? ["--with-server"] : []),
+    ...(file.externalAddress === undefined ? [] : [`--external-address=${file.externalAddress}`]),
+    ...(file.cloud === undefined ? [] : ["--external-cloud-provider"]),
+    ...(file.cloud?.providerId === undefined ? [] : [`--provider-id=${file.cloud.providerId}`]),
+  ];
   const udpRoutes = `${host.dir}/relay/udp.json`;
   return [
     containerd(host),
-    bundle(host, programs, "agent", "node-agent", [
-      ...common,
-      `--dir=${host.dir}`,
-      `--cri-socket=${criSocketOf(host)}`,
-      `--cgroup-parent=${host.cgroup}/pods`,
-      ...(programs.runtimeReleases === undefined ? [] : [`--runtime-releases=${programs.runtimeReleases}`]),
-      `--cluster-name=${file.cluster}`,
-      `--shutdown-file=${shutdownFileOf(host)}`,
-      ...(host.role === "server" ? ["--with-server"] : []),
-      ...(file.externalAddress === undefined ? [] : [`--external-address=${file.externalAddress}`]),
-      ...(file.cloud === undefined ? [] : ["--external-cloud-provider"]),
-      ...(file.cloud?.providerId === undefined ? [] : [`--provider-id=${file.cloud.providerId}`]),
-    ]),
+    bundle(host, programs, "agent", "node-agent", agent, AGENT_NODE_FLAGS),
     bundle(host, programs, "dns", "dns", [...common, `--host-dir=${host.dir}`], SMALL_NODE_FLAGS),
     haproxy(host, "ingress"),
     haproxy(host, "relay"),
@@ -325,7 +340,7 @@ function bundle(
   name: string,
   file: string,
   flags: readonly string[],
-  nodeFlags: readonly string[] = NODE_FLAGS,
+  nodeFlags: readonly string[],
 ): ChildSpec {
   const command = [programs.node, ...nodeFlags, `${programs.bundles}/${file}.mjs`, ...flags];
   return { ...child(host, name, command, { bundles: programs.bundles }), env: NODE_ENVIRONMENT };

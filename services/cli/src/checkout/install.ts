@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { findCniFolder, findProgram } from "@trireme/machine";
+import { canPreloadJemalloc, findCniFolder, findProgram } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { type System, readSystem, rpmPackage } from "../shared/doctor/programs.ts";
 import { cliError } from "../shared/errors/problem.ts";
@@ -59,6 +59,7 @@ export function missingPrograms(programs: readonly ProgramName[]): ProgramName[]
 
 function isInstalled(program: ProgramName): boolean {
   if (program === "host-local") return findCniFolder() !== undefined;
+  if (program === "libjemalloc.so.2") return canPreloadJemalloc(process.execPath);
   if (program.startsWith("/")) return existsSync(program);
   return program.split(" ").some((name) => findProgram(name) !== undefined);
 }

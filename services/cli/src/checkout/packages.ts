@@ -1,6 +1,6 @@
 /**
  * The Debian package of each program that a command or test needs. A key is the name of a program, several names of
- * which one suffices, or the path of a file.
+ * which one suffices, the name of a library, or the path of a file.
  */
 export const PACKAGES = {
   "/usr/bin/containerd": "containerd",
@@ -41,6 +41,7 @@ export const PACKAGES = {
   iptables: "iptables",
   knotd: "knot",
   knsupdate: "knot-dnsutils",
+  "libjemalloc.so.2": "libjemalloc2",
   mariadb: "mariadb-client-core",
   mariadbd: "mariadb-server-core",
   "mkfs.ext4": "e2fsprogs",
