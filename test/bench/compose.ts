@@ -1,23 +1,24 @@
 /**
- * `tri bench compose [deploys] [crashes] [idle] [reboots] [save]`: what the user of one machine waits for, under
- * Trireme, Docker Compose and Swarm. All parts run by default, and take about 20 minutes. Each figure is the median
- * of three rounds, with Compose as the baseline. docs/reference/internals/measurements.md has the method.
+ * `tri bench compose [deploys] [containerd] [crashes] [idle] [reboots] [save]`: what the user of one machine waits for,
+ * under Trireme, Docker Compose and Swarm. All parts run by default, and take about 25 minutes. Each figure is the
+ * median of three rounds, with Compose as the baseline. docs/reference/internals/measurements.md has the method.
  *
  * `save` also writes the lines to docs/data, from which `UPDATE=1 ./tri test tidy` draws the plot of the README.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { containerdStore } from "../containers/containerd-store.ts";
 import { ROOT } from "../runner/files.ts";
 import { writeImages } from "./compose/application.ts";
 import type { Lab, Machine } from "./compose/machines.ts";
-import { type Run, crashes, deploys, idle, reboots } from "./compose/parts.ts";
+import { type Run, containerd, crashes, deploys, idle, reboots } from "./compose/parts.ts";
 import { ROUNDS, formatFigure, median } from "./report/figures.ts";
 
 // The helpers read the cluster's name when they are loaded.
 process.env.TRIREME_E2E_CLUSTER ??= "bench-compose";
 const { startMachines } = await import("./compose/machines.ts");
 
-const PARTS = { deploys, crashes, idle, reboots };
+const PARTS = { deploys, containerd, crashes, idle, reboots };
 
 interface Sample {
   readonly machine: Machine;
@@ -32,10 +33,11 @@ async function measure(part: (run: Run) => Promise<void>, files: Pick<Lab, "fold
     console.error(`  ${machine.system}: ${figure}: ${value.toFixed(2)} ${unit}`);
     samples.push({ machine, figure, value, unit });
   };
+  const store = part === containerd ? await containerdStore() : undefined;
   // A first build needs a cluster that has never had its layers. The other parts repeat their rounds themselves.
-  for (let round = 0; round < (part === deploys ? ROUNDS : 1); round++) {
+  for (let round = 0; round < (part === deploys || part === containerd ? ROUNDS : 1); round++) {
     await using cleanup = new AsyncDisposableStack();
-    const machines = await startMachines({ ...files, hasDisks: part === idle, cleanup });
+    const machines = await startMachines({ ...files, hasDisks: part === idle, store, cleanup });
     await part({ machines, folder: files.folder, record });
   }
   return samples;

@@ -10,6 +10,7 @@ import type { ImageApi } from "../../services/cli/src/projects/images/image-api.
 import type { ArchivedImage } from "../../services/cli/src/projects/images/image-archive.ts";
 import { buildForProject } from "../../services/cli/src/projects/project/build.ts";
 import { createProgress } from "../../services/cli/src/shared/progress.ts";
+import { containerdStore } from "../containers/containerd-store.ts";
 import { startPrivateEngine } from "../containers/engine.ts";
 import { ROOT } from "../runner/files.ts";
 
@@ -42,10 +43,16 @@ afterEach(() => {
 const docker = async (...args: string[]): Promise<string> => (await runProgram(["docker", ...args])).trim();
 const inspect = (field: string): Promise<string> => docker("image", "inspect", `--format={{${field}}}`, "web");
 
-async function startEngine(driver: string): Promise<void> {
-  const engine = await startPrivateEngine(`${dir}-engine`, { "storage-driver": driver });
+async function startEngine(settings: object, setup?: string): Promise<void> {
+  const engine = await startPrivateEngine(`${dir}-engine`, settings, setup);
   onTestFinished(() => engine.stop());
   vi.stubEnv("DOCKER_HOST", engine.url);
+}
+
+/** Returns the digest of the image's configuration. In the containerd store, the image's ID is another one. */
+async function builtConfig(): Promise<string> {
+  const manifest = await runProgram(["sh", "-c", "docker save web:latest | tar -xO manifest.json"]);
+  return `sha256:${/"Config":"[^"]*?(\w{64})/.exec(manifest)![1]}`;
 }
 
 /** Returns the digest of the pushed image, and the number of layers that were exported. */
@@ -53,7 +60,7 @@ async function build(source: string, sizes = async () => stored) {
   writeFileSync(join(dir, "source"), source);
   let exported = 0;
   const push = async ({ config, layers }: ArchivedImage): Promise<void> => {
-    expect(config.digest).toBe(await inspect(".Id"));
+    expect(config.digest).toBe(await builtConfig());
     for (const blob of [config, ...layers]) {
       const content = await blob.read(0, blob.size).catch(() => undefined);
       if (content === undefined && blob.digest in stored) continue;
@@ -69,7 +76,7 @@ async function build(source: string, sizes = async () => stored) {
 }
 
 it("exports only the layers that the cluster lacks, as the image that docker save writes", async () => {
-  await startEngine("overlay2");
+  await startEngine({ "storage-driver": "overlay2" });
   const first = await build("1");
   expect(await build("1")).toEqual({ ...first, exported: 0 });
   expect(await build("1", () => Promise.reject(new Error("use docker save")))).toEqual(first);
@@ -85,8 +92,26 @@ it("exports only the layers that the cluster lacks, as the image that docker sav
   expect(await docker("volume", "ls", "--quiet")).toBe("");
 });
 
+it.each(["its own", "the system's"])("exports only new layers from the store of %s containerd", async (owner) => {
+  const { env, settings, setup } = await containerdStore();
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  // These plugins would write to /etc and /opt.
+  const config = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]\n';
+  writeFileSync(join(dir, "containerd.toml"), config);
+  const system = `containerd --config ${dir}/containerd.toml & until [ -S /run/containerd/containerd.sock ]; do sleep 0.1; done`;
+  await startEngine(settings, `${setup}; mount -t tmpfs tmpfs /var/lib; ${owner === "its own" ? ":" : system}`);
+
+  const first = await build("1");
+  expect(first.exported).toBe(5);
+  expect(await build("1")).toEqual({ ...first, exported: 0 });
+  expect(await build("1", () => Promise.reject(new Error("use docker save")))).toEqual(first);
+  expect(await build("2")).toMatchObject({ exported: 1 });
+  expect(await docker("ps", "--all", "--quiet")).toBe("");
+  expect(await docker("volume", "ls", "--quiet")).toBe("");
+});
+
 it("exports the whole image from another store, and none of its other tags", async () => {
-  await startEngine("vfs");
+  await startEngine({ "storage-driver": "vfs" });
   for (const source of ["1", "2", "3", "4"]) {
     expect(await build(source)).toMatchObject({ exported: 5 });
     await docker("tag", "web", `web:${source}`);
@@ -94,7 +119,7 @@ it("exports the whole image from another store, and none of its other tags", asy
 });
 
 it("leaves no container, volume or file after an interrupted export", async () => {
-  await startEngine("overlay2");
+  await startEngine({ "storage-driver": "overlay2" });
   writeFileSync(join(dir, "source"), "1");
   const interrupting = '#!/bin/sh\n[ "$1" != cp ] || kill -INT 0\nPATH=${PATH#*:} exec docker "$@"\n';
   writeFileSync(join(dir, "docker"), interrupting, { mode: 0o755 });

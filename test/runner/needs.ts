@@ -99,7 +99,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/apply.test.ts": [],
   "test/integration/bus.test.ts": ["nats-server"],
   "test/integration/control-plane.test.ts": [],
-  "test/integration/docker-builds.test.ts": [...E2E, "dockerd"],
+  "test/integration/docker-builds.test.ts": [...E2E, "dockerd", "gpgv"],
   "test/integration/image-": [...CLUSTER, "docker-registry"],
   "test/integration/kubectl-": ["unzip"],
   // With privileges, it also runs with and without nats-server.

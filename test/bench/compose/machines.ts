@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { VERSION, sleep } from "@trireme/base";
 import { attachDisk } from "@trireme/cli";
 import { cgroupRoots, createCgroup, removeCgroup } from "@trireme/machine";
+import type { ImageStore } from "../../containers/containerd-store.ts";
 import { composePath, linkToMachine, startPrivateEngine } from "../../containers/engine.ts";
 import { type Any, CLUSTER, ROOT, status, triOk } from "../../e2e/cluster.ts";
 import { type Finished, eventually, expectThat, must, run, within } from "../../e2e/process.ts";
@@ -35,6 +36,8 @@ export interface Lab {
   readonly images: Readonly<Record<"app" | "base", string>>;
   /** Whether each machine has a loop disk, whose writes can be counted. It makes them slower. */
   readonly hasDisks: boolean;
+  /** The default is overlay2, with this machine's Docker. */
+  readonly store: ImageStore | undefined;
   readonly cleanup: AsyncDisposableStack;
 }
 
@@ -78,7 +81,7 @@ async function startTrireme(lab: Lab, docker: Readonly<Record<string, string>>):
 }
 
 /** Starts a Docker engine whose only link leads to this machine. */
-async function startEngine({ cleanup, folder, hasDisks, images }: Lab, index: number) {
+async function startEngine({ cleanup, folder, hasDisks, images, store }: Lab, index: number) {
   const link = `trireme-bench${index}`;
   const dir = `/var/tmp/${link}`;
   const data = `${dir}-data`;
@@ -96,11 +99,12 @@ async function startEngine({ cleanup, folder, hasDisks, images }: Lab, index: nu
     // Overlay networks write to /var/lib/docker, whatever the engine's data-root is.
     "mount -t tmpfs tmpfs /var/lib",
     ...linkSetup,
+    store?.setup ?? ":",
   ];
   const settings = { iptables: true, "ip-forward": true, "data-root": data, "cgroup-parent": `${cgroup}/containers` };
-  const engine = await startPrivateEngine(dir, settings, setup.join("; "));
+  const engine = await startPrivateEngine(dir, { ...settings, ...store?.settings }, setup.join("; "));
   cleanup.defer(() => engine.stop());
-  const env = { DOCKER_HOST: engine.url, DOCKER_CONFIG: join(folder, link) };
+  const env = { DOCKER_HOST: engine.url, DOCKER_CONFIG: join(folder, link), ...store?.env };
   const docker = async (...args: string[]): Promise<string> => (await must("docker", args, { env })).trim();
   await docker("load", "--input", images.app);
   const version = await docker("version", "--format", "{{.Server.Version}}");

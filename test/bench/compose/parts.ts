@@ -63,10 +63,31 @@ async function outage(machine: Machine, site: Site, signal: AbortSignal): Promis
   return seconds;
 }
 
-export async function deploys({ folder, machines, record }: Run): Promise<void> {
+/** Deploys the shop from a Dockerfile three times, and returns that site. `suffix` ends the name of each figure. */
+async function builds({ folder, record }: Run, machine: Machine, suffix = ""): Promise<Site> {
   const context = join(folder, "context");
   mkdirSync(context, { recursive: true });
   writeFileSync(join(context, "Dockerfile"), `FROM ${BASE_IMAGE}\nCOPY source /source\n`);
+  const site = { ...SHOP, web: { build: context, image: `${machine.system.toLowerCase()}-web` } };
+  const time = async (figure: string) => record(machine, figure + suffix, await timed(() => deploy(machine, site)));
+  for (const figure of ["first build of 200 MB", "one changed file"]) {
+    writeFileSync(join(context, "source"), randomUUID());
+    await time(figure);
+  }
+  await time("unchanged up with build");
+  return site;
+}
+
+/** The builds of {@link deploys}, for engines with the containerd image store. */
+export async function containerd(run: Run): Promise<void> {
+  for (const machine of run.machines.filter(({ system }) => system !== "Swarm")) {
+    await deploy(machine, SHOP);
+    await builds(run, machine, ", containerd store");
+  }
+}
+
+export async function deploys(run: Run): Promise<void> {
+  const { machines, record } = run;
   for (const machine of machines) {
     const time = async (figure: string, site: Site) =>
       record(machine, figure, await timed(() => deploy(machine, site)));
@@ -77,12 +98,7 @@ export async function deploys({ folder, machines, record }: Run): Promise<void> 
     await time("one changed variable", { ...SHOP, version: "2" }).finally(() => visitor.abort());
     record(machine, "outage of that release", await downtime);
     if (machine.system !== "Swarm") {
-      const built = { ...SHOP, web: { build: context, image: `${machine.system.toLowerCase()}-web` } };
-      for (const figure of ["first build of 200 MB", "one changed file"]) {
-        writeFileSync(join(context, "source"), randomUUID());
-        await time(figure, built);
-      }
-      await time("unchanged up with build", built);
+      const built = await builds(run, machine);
       for (const args of [["ps"], ["logs"], ["exec", "-T", "web", "true"]])
         record(machine, args[0]!, await timed(() => machine.command(built, ...args)));
     }

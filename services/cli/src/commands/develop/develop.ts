@@ -40,7 +40,7 @@ function testCommand(): Command {
 /** The programs that only some benchmarks need. */
 const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   backup: ["mkfs.ext4", "mkfs.xfs", "pg_ctlcluster", "restic", "rsync"],
-  compose: ["curl", "dockerd", "mkfs.ext4"],
+  compose: ["curl", "dockerd", "gpgv", "mkfs.ext4"],
   events: ["dockerd", "rclone", "restic", "rsync"],
   failover: ["mkfs.ext4", "rclone", "restic", "rsync"],
   "failover-ceph": CEPH_PROGRAMS,

@@ -1,30 +1,23 @@
-/**
- * Reads single layers from Docker's overlay2 store. Docker's API exports only whole images, but it copies the mounts of
- * a container that has never run, also from another machine. The store's layout is no API, so each blob is verified.
- */
+/** Reads single layers from Docker's overlay2 store. The store's layout is no API, so each blob is verified. */
 import { createHash, hash } from "node:crypto";
 import { readSync } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { TriremeError } from "@trireme/base";
-import { runProgram, tryProgramSync } from "@trireme/system";
-import { onInterrupt } from "../../shared/interrupt.ts";
-import type { ImageApi } from "./image-api.ts";
-import { type ArchivedImage, type Blob, manifestOf } from "./image-archive.ts";
+import { runProgram } from "@trireme/system";
+import { type ExportOptions, exportNewBlobs } from "./docker-blobs.ts";
+import { MOUNTS_FOLDER, withMounts } from "./docker-mounts.ts";
+import { type ArchivedImage, type Blob, hexOf, manifestOf, omittedBlob } from "./image-archive.ts";
 import { type TarFile, indexTar, readAt } from "./tar-index.ts";
 
-/** The folder of the mounts in the container. */
-const FOLDER = ".trireme-export";
-/** How long an interrupted command waits for Docker to remove the container. */
-const CLEANUP_MS = 5000;
 const HASH_BYTES = 1024 * 1024;
 /** Bounds the tar headers of a layer, which are kept in memory. Enough for about 200,000 files. */
 const MAX_HEADERS_BYTES = 256 * 1024 * 1024;
 
 /** The result of `docker image inspect`. */
 interface DockerImage {
-  /** The digest of the configuration. */
+  /** The digest of the configuration. In the containerd store, that of the index or manifest. */
   readonly Id: string;
   readonly Architecture: string;
   /** The digests of the uncompressed layers, from the bottom. */
@@ -44,18 +37,15 @@ type SplitEntry =
 type Piece = Buffer | TarFile;
 
 /**
- * Returns an image of which only the blobs that the project lacks can be read. They are kept in the empty file `copy`.
- * Throws if the engine has another store, or forbids the mounts.
+ * Returns an image of which only the blobs that the project lacks can be read. Those of overlay2 are kept in the
+ * empty file `copy`. Throws if the engine has neither that nor the containerd store, or forbids the mounts.
  */
-export async function exportNewLayers(
-  name: string,
-  api: Pick<ImageApi, "sizes">,
-  copy: FileHandle,
-): Promise<ArchivedImage> {
+export async function exportNewLayers(name: string, copy: FileHandle, options: ExportOptions): Promise<ArchivedImage> {
   const [image] = JSON.parse(await runProgram(["docker", "image", "inspect", name])) as [DockerImage];
-  if (image.GraphDriver?.Name !== "overlay2") throw new TriremeError("Invalid", "the storage driver is not overlay2");
+  if (image.GraphDriver?.Name !== "overlay2")
+    return { names: [name], ...(await exportNewBlobs(image.Id, image.Architecture, options)) };
   const digests = [image.Id, ...image.RootFS.Layers];
-  const sizes = await api.sizes(digests);
+  const sizes = await options.api.sizes(digests);
   const missing = [...new Set(digests)].filter((digest) => !(digest in sizes));
   const blobs = new Map(Object.entries(sizes).map(([digest, size]) => [digest, omittedBlob(digest, size)]));
   if (missing.length > 0) {
@@ -63,7 +53,7 @@ export async function exportNewLayers(
     const files = await indexTar(copy);
     for (const digest of missing) {
       const find = (path: string): TarFile => {
-        const file = files.get(join(FOLDER, hexOf(digest), path));
+        const file = files.get(join(MOUNTS_FOLDER, hexOf(digest), path));
         if (file === undefined) throw new TriremeError("NotFound", `the copy of ${digest} has no ${path}`);
         return file;
       };
@@ -78,20 +68,12 @@ export async function exportNewLayers(
 
 /** Writes a tar archive that has a folder for each digest. */
 async function copyFromStore(image: DockerImage, digests: readonly string[], copy: FileHandle): Promise<void> {
-  const mounts = digests.flatMap((digest) =>
-    Object.entries(pathsOf(image, digest)).map(
-      ([name, path]) => `--mount=type=bind,readonly,source=${path},target=/${FOLDER}/${hexOf(digest)}/${name}`,
-    ),
+  const paths = digests.flatMap((digest) =>
+    Object.entries(pathsOf(image, digest)).map(([name, path]) => [`${hexOf(digest)}/${name}`, path] as const),
   );
-  const create = ["docker", "create", "--network=none", "--entrypoint=trireme-export", ...mounts, image.Id];
-  const container = (await runProgram(create)).trim();
-  const remove = ["docker", "rm", "--volumes", container];
-  using _cleanup = onInterrupt(() => tryProgramSync(remove, { timeout: CLEANUP_MS }));
-  try {
-    await runProgram(["docker", "cp", `${container}:/${FOLDER}`, "-"], { stdio: ["ignore", copy.fd, "pipe"] });
-  } finally {
-    await runProgram(remove);
-  }
+  await withMounts(image.Id, Object.fromEntries(paths), (folder) =>
+    runProgram(["docker", "cp", folder, "-"], { stdio: ["ignore", copy.fd, "pipe"] }),
+  );
 }
 
 /** Returns the paths of a blob's parts on the engine's machine. */
@@ -140,10 +122,3 @@ function verifiedBlob(digest: string, pieces: readonly Piece[], copy: FileHandle
   if (actual.digest("hex") !== hexOf(digest)) throw new TriremeError("Invalid", `the copy of ${digest} differs`);
   return { digest, size, read: async (offset, length) => read(offset, length) };
 }
-
-function omittedBlob(digest: string, size: number): Blob {
-  const message = `${digest} was removed from the cluster during the push; run the command again`;
-  return { digest, size, read: () => Promise.reject(new TriremeError("Conflict", message)) };
-}
-
-const hexOf = (digest: string): string => digest.slice("sha256:".length);

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
+import { TriremeError } from "@trireme/base";
 import { cliError } from "../../shared/errors/problem.ts";
 import { type TarFile, indexTar, readAt } from "./tar-index.ts";
 
@@ -26,7 +27,7 @@ export interface ArchivedImage {
   readonly layers: readonly Blob[];
 }
 
-interface Descriptor {
+export interface Descriptor {
   readonly mediaType?: string;
   readonly digest: string;
   readonly size: number;
@@ -36,6 +37,12 @@ interface Descriptor {
 
 interface Index {
   readonly manifests: readonly Descriptor[];
+}
+
+/** Only an index has `manifests`, and only a manifest has the other fields. */
+export interface IndexOrManifest extends Partial<Index> {
+  readonly config: Descriptor;
+  readonly layers: readonly Descriptor[];
 }
 
 /** An entry of Docker's `manifest.json`. */
@@ -98,21 +105,10 @@ export class ImageArchive {
 
   private async ociImage(target: Descriptor, architectures: readonly string[]): Promise<ArchivedImage> {
     const manifest = this.blobAt(pathOf(target.digest), target.digest);
-    const content = (await this.json(pathOf(target.digest))) as Partial<Index> & {
-      readonly config: Descriptor;
-      readonly layers: readonly Descriptor[];
-    };
+    const content = (await this.json(pathOf(target.digest))) as IndexOrManifest;
     if (content.manifests !== undefined) {
       const usable = content.manifests.filter(({ digest }) => this.entries.has(pathOf(digest)));
-      const isMeant = ({ platform }: Descriptor): boolean => architectures.includes(platform?.architecture ?? "");
-      const chosen = usable.find(isMeant) ?? usable.find(({ platform }) => platform === undefined);
-      if (chosen === undefined) {
-        throw otherPlatform(
-          usable.map(({ platform }) => platform?.architecture),
-          architectures,
-        );
-      }
-      return this.ociImage(chosen, architectures);
+      return this.ociImage(chooseManifest(usable, architectures), architectures);
     }
     const blobOf = ({ digest }: Descriptor): Blob => this.blobAt(pathOf(digest), digest);
     const architecture = await this.architectureOf(pathOf(content.config.digest), architectures);
@@ -186,9 +182,26 @@ export function manifestOf(config: Blob, layers: readonly Blob[], compressed: re
   return blobOf(Buffer.from(JSON.stringify(manifest)));
 }
 
-function blobOf(content: Buffer): Blob {
+export function blobOf(content: Buffer): Blob {
   const digest = `sha256:${createHash("sha256").update(content).digest("hex")}`;
   return { digest, size: content.length, read: async (at, size) => content.subarray(at, at + size) };
+}
+
+/** Returns a blob that was not exported, because the cluster has it. */
+export function omittedBlob(digest: string, size: number): Blob {
+  const message = `${digest} was removed from the cluster during the push; run the command again`;
+  return { digest, size, read: () => Promise.reject(new TriremeError("Conflict", message)) };
+}
+
+export const hexOf = (digest: string): string => digest.slice("sha256:".length);
+
+/** Returns the entry of an index for nodes of these architectures. Throws if it has none. */
+export function chooseManifest(manifests: readonly Descriptor[], architectures: readonly string[]): Descriptor {
+  const isMeant = ({ platform }: Descriptor): boolean => architectures.includes(platform?.architecture ?? "");
+  const chosen = manifests.find(isMeant) ?? manifests.find(({ platform }) => platform === undefined);
+  if (chosen !== undefined) return chosen;
+  const found = manifests.map(({ platform }) => platform?.architecture);
+  throw otherPlatform(found, architectures);
 }
 
 export function checkArchitecture(architecture: string, nodes: readonly string[]): void {

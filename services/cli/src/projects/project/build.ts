@@ -98,7 +98,7 @@ async function buildImage(
   const exportImage = async (): Promise<ArchivedImage> => {
     layers = await open(join(dir, "layers.tar"), "w+");
     try {
-      if (builder === "docker") return await exportNewLayers(name, api, layers);
+      if (builder === "docker") return await exportNewLayers(name, layers, { api, architectures, dir });
     } catch (thrown) {
       if (isVerbose()) progress.note(`exporting all layers of ${name}: ${errorFrom(thrown).message}`);
     }
