@@ -9,16 +9,21 @@
  *   after five quiet minutes. Environment: TRIREME_BENCH_MINUTES, TRIREME_BENCH_QUIET_MINUTES.
  * - `definitions`: control and store of three servers, and the time that a server needs to start, before and after 500
  *   CustomResourceDefinitions are installed. Environment: TRIREME_BENCH_DEFINITIONS.
+ * - `releases`: one machine with four projects, ten minutes after 1,000 releases and ten minutes after a second
+ *   thousand. Its figures are single readings of anonymous memory, each with the earlier rest as its baseline.
+ *   Environment: TRIREME_BENCH_RELEASES, TRIREME_BENCH_QUIET_MINUTES.
  */
 import { tri } from "../e2e/cluster.ts";
 import { measureDefinitions } from "./memory/definitions.ts";
 import { measurePods } from "./memory/pods.ts";
+import { measureReleases } from "./memory/releases.ts";
 import { measureWrites } from "./memory/writes.ts";
 
 const PARTS: Readonly<Record<string, () => Promise<void>>> = {
   pods: measurePods,
   writes: measureWrites,
   definitions: measureDefinitions,
+  releases: measureReleases,
 };
 
 const chosen = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PARTS);

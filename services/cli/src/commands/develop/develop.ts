@@ -44,6 +44,7 @@ const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   events: ["dockerd", "rclone", "restic", "rsync"],
   failover: ["mkfs.ext4", "rclone", "restic", "rsync"],
   "failover-ceph": CEPH_PROGRAMS,
+  memory: ["libjemalloc.so.2"],
   store: ["etcd", "etcdctl"],
   swarm: ["dockerd"],
   ui: ["chromium"],
