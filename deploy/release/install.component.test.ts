@@ -152,7 +152,8 @@ it("installs missing packages with dnf, by their names there, and labels the lau
 it("installs only a missing library, and continues with a warning if the distribution lacks it", () => {
   const done = sh(`mkdir bin; PATH=$PWD/bin:$PATH
     printf '#!/bin/sh\\necho dnf $*; false' >bin/dnf; chmod +x bin/dnf
-    sed -i 's/has dpkg-query/false/; s/^RECOMMENDED=.*/RECOMMENDED="a:glibc:libc.so.6\\nb:jemalloc:libabsent.so.2"/' install.sh
+    sed -i 's/has dpkg-query/false/' install.sh
+    sed -i 's/^RECOMMENDED=.*/RECOMMENDED="a:glibc:libc.so.6\\nb:jemalloc:libabsent.so.2"/' install.sh
     sh install.sh ${FILE}`);
   expect(done.stdout).toMatch(/^dnf install -y \S+ jemalloc\nTrireme 1.0.0 is installed\n$/);
   expect(done.stderr).toContain("warning: jemalloc is not installed; without it, Trireme keeps more memory");

@@ -98,7 +98,8 @@ it.each(["its own", "the system's"])("exports only new layers from the store of 
   // These plugins would write to /etc and /opt.
   const config = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]\n';
   writeFileSync(join(dir, "containerd.toml"), config);
-  const system = `containerd --config ${dir}/containerd.toml & until [ -S /run/containerd/containerd.sock ]; do sleep 0.1; done`;
+  const system = `containerd --config ${dir}/containerd.toml &
+    until [ -S /run/containerd/containerd.sock ]; do sleep 0.1; done`;
   await startEngine(settings, `${setup}; mount -t tmpfs tmpfs /var/lib; ${owner === "its own" ? ":" : system}`);
 
   const first = await build("1");

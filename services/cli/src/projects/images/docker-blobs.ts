@@ -87,7 +87,8 @@ async function copyImage(
   const descriptors = [content.config, ...content.layers];
   const stored = await options.api.sizes(descriptors.map(({ digest }) => digest));
   const found = new Map(Object.entries(stored).map(([digest, size]) => [digest, omittedBlob(digest, size)]));
-  for (const one of descriptors) if (!found.has(one.digest)) found.set(one.digest, fileBlob(one, await copy(one.digest)));
+  for (const one of descriptors)
+    if (!found.has(one.digest)) found.set(one.digest, fileBlob(one, await copy(one.digest)));
   const layers = content.layers.map(({ digest }) => found.get(digest)!);
   return { architecture, manifest, config: found.get(content.config.digest)!, layers };
 }
