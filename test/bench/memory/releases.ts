@@ -1,5 +1,6 @@
 // Measures the anonymous memory of one machine before, and some minutes after, each of two series of releases.
-import { mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ignoringSync, sleep } from "@trireme/base";
@@ -89,7 +90,7 @@ async function releaseAll({ release }: Machine, first: number, last: number): Pr
 }
 
 export async function measureReleases(): Promise<void> {
-  using folder = mkdtempDisposableSync(join(tmpdir(), "trireme-bench-"));
+  await using folder = await mkdtempDisposable(join(tmpdir(), "trireme-bench-"));
   const machine = await startMachine(folder.path);
   await releaseAll(machine, 1 - PROJECTS, 0);
   await sleep(Math.min(1, QUIET_MINUTES) * MINUTE_MS);

@@ -32,7 +32,7 @@ describe("processes", () => {
   });
 
   it("preloads jemalloc into the store, control and the agent, and only if the machine has it", () => {
-    const machine = { ...server1, withNode: true };
+    const machine: Machine = { ...server1, withNode: true };
     const preloading = (hasJemalloc: boolean): string[] =>
       childrenOf(fileOf(machine), machine, { ...programs, hasJemalloc })
         .filter(({ env }) => env?.["LD_PRELOAD"] !== undefined)
