@@ -27,7 +27,7 @@ import { isExternal, needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
 import { foldersOf } from "./storage/bind-sources.ts";
 import { convertVolumes, volumeIdentity } from "./storage/volumes.ts";
-import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
+import { addWorkload, convertRestart, kindOf, reportSharedPod, warnOfUnfencedWorkers, writesAlone } from "./workload.ts";
 import { convertStandbys } from "./storage/standbys.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
@@ -76,6 +76,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   const ports = convertNetworking(context, kinds);
   addProxyNames(context, whole, replaced);
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
+  warnOfUnfencedWorkers(context);
   if (!context.isPortable) reportDifferences(context);
 
   const objects = withStoredSecrets(project, context.objects(), options.checksumKey);

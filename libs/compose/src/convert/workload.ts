@@ -14,6 +14,7 @@ import {
   writtenVolumes,
 } from "@trireme/contracts";
 import {
+  FENCING,
   SINGLETON,
   type StatefulSet,
   isFailedJob,
@@ -34,6 +35,7 @@ import { isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
 import { type Port, containerPorts } from "./ports.ts";
 import { autoscalerSpec } from "./scaling/autoscaler.ts";
+import { waitsForItsNode } from "./storage/max-loss.ts";
 
 /** All new pods start beside the old ones, so that visitors change to the new version in one step. */
 const ALL_AT_ONCE = "100%";
@@ -338,6 +340,23 @@ function isSingleWorker(context: Context, { pod, source }: Service): boolean {
   if (isReplicated(source) || source.given("deploy.update_config.order")) return false;
   const listens = (one: Service): boolean => knownPorts(context, one).length > 0 || isProxied(context, one.key);
   return ![...context.services.values()].some((one) => one.pod === pod && listens(one));
+}
+
+/**
+ * Warns of the single workers that run twice if their node is cut off, unless the file has chosen. Fencing is not the
+ * default, since it also kills them in each outage of the control plane.
+ */
+export function warnOfUnfencedWorkers(context: Context): void {
+  const { owners, storage } = context;
+  if (storage === undefined || storage.hasOneNode) return;
+  const unfenced = owners.filter(
+    ({ pod }) => SINGLETON in pod.annotations && !(FENCING in pod.annotations) && !waitsForItsNode(context, pod),
+  );
+  if (unfenced.length === 0) return;
+  context.warnings.add(
+    `${unfenced.map(({ key }) => key).join(" and ")} may run twice while a machine is cut off from the others; ` +
+      `prevent that with \`annotations: { ${FENCING}: "true" }\`, or accept it with "false"`,
+  );
 }
 
 function strategyOf({ source }: Service, isExclusive: boolean): object {

@@ -252,3 +252,29 @@ volumes:
     ]);
   });
 });
+
+describe("a worker that would run twice if its node is cut off", () => {
+  const worker = (keys = ""): string => `worker: {image: app, restart: always, ${keys}}`;
+  const SHARING = `${worker("volumes: [a:/a]")}, web: {image: app, ports: [80], volumes: [a:/a]}`;
+
+  it.each([
+    [worker(), "", "worker"],
+    [`${worker()}, bot: {image: app}`, "", "worker and bot"],
+    [SHARING, "x-trireme: {max_loss: 2m}", "worker"],
+  ])("is named in the plan for {%s} with {%s}", (services, volume, names) => {
+    expect(applied(services, [LOCAL], volume).warnings).toEqual([
+      expect.stringMatching(`^${names} may run twice .*trireme.dev/fencing: "true"`),
+    ]);
+  });
+
+  it("is not named if the file has chosen, if its volume waits for the node, or with one node", () => {
+    const conversions = [
+      applied(worker("annotations: {trireme.dev/fencing: 'true'}"), [LOCAL]),
+      applied(worker("annotations: {trireme.dev/fencing: 'false'}"), [LOCAL]),
+      applied(worker("scale: 2"), [LOCAL]),
+      applied(SHARING, [LOCAL]),
+      applied(worker(), [LOCAL], "", { hasOneNode: true }),
+    ];
+    expect(conversions.flatMap(({ warnings }) => warnings)).toEqual([]);
+  });
+});

@@ -1,7 +1,8 @@
+import { claimsOf } from "@trireme/api";
 import { LOCAL_PATH_PROVISIONER, MAX_LOSS, MAX_LOSS_RANGE, formatMaxLoss, parseMaxLoss } from "@trireme/contracts";
-import type { Claim, Context } from "../context.ts";
+import type { Claim, Context, Draft } from "../context.ts";
 import { isExternal } from "../stored-files.ts";
-import { classOf, writersOf } from "./classes.ts";
+import { classOf, hasDriver, isEverywhere, writersOf } from "./classes.ts";
 
 const KEY = "x-trireme.max_loss";
 
@@ -36,4 +37,11 @@ export function maxLossOf(context: Context, claim: Claim): Record<string, string
   if (!nfs && !context.isPortable && provisioner === LOCAL_PATH_PROVISIONER) return { [MAX_LOSS]: text };
   // The class may come from a variable, so that one file serves clusters with and without shared storage.
   return skip("is not of Trireme's class local-path");
+}
+
+/** Whether a pod mounts a claim that never continues on another node by itself. */
+export function waitsForItsNode(context: Context, { spec }: Draft): boolean {
+  return claimsOf(spec)
+    .map((name) => context.claims.get(name)!)
+    .some((one) => !isEverywhere(context, one) && !hasDriver(context, one) && !(MAX_LOSS in maxLossOf(context, one)));
 }
