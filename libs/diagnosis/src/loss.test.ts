@@ -159,3 +159,17 @@ it("states the max_loss of a volume whose copy is fresh and survives", () => {
   expect(costOf(withRecord({ fenceMs: 120_000 }), ["n1", "n2"])).toBe("all data: volume data on n1");
   expect(costOf(withRecord({}))).toBe("all data: volume data on n1");
 });
+
+it("states no limit for a Redis that does not write each change to its volume", () => {
+  const costWith = (args: string[]) => {
+    const facts = database(
+      LOCAL,
+      { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, [MAX_LOSS]: "2m" },
+      { fresh: { copy: { id: "0a", at: 0, bytes: 1, holder: "n2" }, revision: 1, fenceMs: 120_000 } },
+    );
+    Object.assign(facts.pods[0]!.spec.containers[0]!, { image: "redis:7", args });
+    return costOf(facts);
+  };
+  expect(costWith([])).toBe("writes that are only in memory: db on n1 (it runs without --appendonly yes)");
+  expect(costWith(["--appendonly", "yes"])).toBe("recent writes: volume data on n1 (up to 2m)");
+});

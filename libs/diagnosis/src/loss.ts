@@ -24,7 +24,15 @@ export interface LossFacts extends Required<Lists<typeof RESOURCES>> {
 }
 
 /** From the worst to the mildest. Unlike a pause, an outage does not end without an administrator. */
-const COSTS = ["all data", "data since the last backup", "an outage", "recent writes", "a pause", "nothing"] as const;
+const COSTS = [
+  "all data",
+  "data since the last backup",
+  "an outage",
+  "writes that are only in memory",
+  "recent writes",
+  "a pause",
+  "nothing",
+] as const;
 
 export interface Loss {
   readonly namespace: string;
@@ -175,6 +183,15 @@ function dataLosses(facts: LossFacts, node: Node, lost: readonly Node[]): Loss[]
     .map((volume): Loss => {
       const { name: claim, namespace = "" } = volume.spec.claimRef ?? {};
       if (continues(volume, facts, lost)) {
+        const unsaved = own.find(
+          (pod) =>
+            scheduling.boundVolumesOf(pod, [volume]).length > 0 &&
+            pod.spec.containers.some(contracts.keepsWritesInMemory),
+        );
+        if (unsaved !== undefined) {
+          const cause = `${workloadName(unsaved)} on ${name} (it runs without --appendonly yes)`;
+          return { namespace, cost: "writes that are only in memory", causes: [cause] };
+        }
         const limit = contracts.formatMaxLoss(contracts.maxLossOf(volume)!);
         return { namespace, cost: "recent writes", causes: [`volume ${claim} on ${name} (up to ${limit})`] };
       }

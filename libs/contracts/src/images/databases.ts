@@ -1,3 +1,4 @@
+import type { Container } from "@trireme/api";
 import { repositoryOf } from "./image-name.ts";
 
 /** Common databases and their default TCP ports, by the last component of the image name. */
@@ -28,6 +29,21 @@ export const isDatabaseImage = (image = ""): boolean =>
 /** Whether the first argument for the image of a database starts its server. Entrypoints pass options on to it. */
 export const startsDatabase = (argument = "-"): boolean =>
   /^-|(?:^|\/)(?:postgres|mysqld|mariadbd|mongod|(?:\w+-)?server)$/.test(argument);
+
+const REDIS_IMAGE = /(?:^|[/_-])(?:redis|valkey|keydb)(?:-stack)?(?:-server)?$/;
+
+/**
+ * Whether a container runs Redis or one of its forks, and does not show that each write reaches a file. By default,
+ * Redis saves only after up to an hour. A configuration file is not read, so it counts as that default.
+ */
+export function keepsWritesInMemory({ args = [], command = [], env = [], image = "" }: Container): boolean {
+  const words = [...command, ...args].join(" ");
+  const program = /\b(?:redis|valkey|keydb)-(server|cli)\b/.exec(words)?.[1];
+  if (program === undefined ? !REDIS_IMAGE.test(repositoryOf(image)) : program === "cli") return false;
+  // Some images take their options from a variable, such as REDIS_ARGS. The last option counts.
+  const options = [...env.map(({ value = "" }) => value), words].join(" ");
+  return [...options.matchAll(/--appendonly\s+["']?(\w+)/gi)].at(-1)?.[1]?.toLowerCase() !== "yes";
+}
 
 /** Returns the major version of PostgreSQL that the tag of an image names, if it names one. */
 export const postgresMajor = (image = ""): string | undefined =>

@@ -217,12 +217,20 @@ describe("max_loss", () => {
     expect(() => applied(services, [LOCAL], volume)).toThrow(message);
   });
 
+  it("warns of a Redis that does not write each change to its volume", () => {
+    const warnings = (keys: string, volume = "x-trireme: {max_loss: 2m}") =>
+      applied(`queue: {image: redis, volumes: [a:/data], ${keys}}`, [LOCAL], volume).warnings;
+    expect(warnings("")).toEqual([expect.stringMatching(/^max_loss does not limit what queue loses.*--appendonly yes/)]);
+    expect(warnings("command: redis-server --appendonly yes")).toEqual([]);
+    expect(warnings("", "")).toEqual([]);
+  });
+
   it("of a project covers each volume that can have it, and warns of the others", () => {
     const project = projectOf(`
 x-trireme: {max_loss: 2m}
 services:
   db: {image: postgres:17, volumes: [rows:/var/lib/postgresql/data], x-trireme: {standbys: 2}}
-  redis: {image: redis, volumes: [queue:/data, /anonymous]}
+  redis: {image: redis, command: --appendonly yes, volumes: [queue:/data, /anonymous]}
   web: {image: app, volumes: [own:/own, waits:/waits, unsaved:/unsaved, disk:/disk, foreign:/foreign]}
 volumes:
   rows: {}

@@ -1,5 +1,12 @@
 import { claimsOf } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, MAX_LOSS, MAX_LOSS_RANGE, formatMaxLoss, parseMaxLoss } from "@trireme/contracts";
+import {
+  LOCAL_PATH_PROVISIONER,
+  MAX_LOSS,
+  MAX_LOSS_RANGE,
+  formatMaxLoss,
+  keepsWritesInMemory,
+  parseMaxLoss,
+} from "@trireme/contracts";
 import type { Claim, Context, Draft } from "../context.ts";
 import { isExternal } from "../stored-files.ts";
 import { classOf, hasDriver, isEverywhere, writersOf } from "./classes.ts";
@@ -34,9 +41,17 @@ export function maxLossOf(context: Context, claim: Claim): Record<string, string
     return skip("is a folder of a machine");
   }
   const provisioner = existing?.provisioner ?? classOf(context, claim)?.provisioner ?? LOCAL_PATH_PROVISIONER;
-  if (!nfs && !context.isPortable && provisioner === LOCAL_PATH_PROVISIONER) return { [MAX_LOSS]: text };
   // The class may come from a variable, so that one file serves clusters with and without shared storage.
-  return skip("is not of Trireme's class local-path");
+  if (nfs || context.isPortable || provisioner !== LOCAL_PATH_PROVISIONER)
+    return skip("is not of Trireme's class local-path");
+  for (const { key } of writersOf(context, claim).filter(({ container }) => keepsWritesInMemory(container))) {
+    // Redis ignores its dump if it starts with that option, and finds no append-only file.
+    context.warnings.add(
+      `max_loss does not limit what ${key} loses, since it may keep its writes only in memory; if it has data, ` +
+        "first run `CONFIG SET appendonly yes` in it, and then start it with `--appendonly yes`",
+    );
+  }
+  return { [MAX_LOSS]: text };
 }
 
 /** Whether a pod mounts a claim that never continues on another node by itself. */
