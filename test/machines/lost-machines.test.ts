@@ -122,7 +122,9 @@ it("brings the blog back on a new machine, from the repository and the recovery 
   await Promise.all([d, e].map(provideWireguard));
   await Promise.all([d, e].map(install));
   await d.ok(`apt-get install -y restic rclone rsync; echo ${key} >key`);
-  await shown(d, `tri restore ${REPOSITORY} --recovery-key-file key`);
+  const restore = `tri restore ${REPOSITORY} --recovery-key-file key`;
+  expect(await d.ok(`! ${restore} 2>&1`, LONG)).toMatch(/do not respond.*lose all later writes[^]*not confirmed/);
+  await shown(d, `${restore} --yes`);
   expect(await newestArticle(d)).toBe(newest);
   expect(await readNote(d)).toBe("kept\n");
   await post(d);

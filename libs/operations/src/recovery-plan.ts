@@ -97,6 +97,18 @@ export function volumesLostWithCluster(
   });
 }
 
+/** Returns what a restored cluster loses if it removes nodes that do not respond, and one of them still has its data. */
+export function describeSilentNodes(silent: readonly string[], facts: RecoveryFacts): string {
+  const nodes = facts.nodes.filter(({ metadata }) => !silent.includes(metadata.name));
+  const volumes = volumesLostWithCluster({ ...facts, nodes }, () => false).map(claimKeyOf);
+  const loss = `These volumes return to their last backups, and lose all later writes: ${volumes.join(", ")}.`;
+  return [
+    `These machines do not respond, and are removed from the cluster: ${silent.join(", ")}.`,
+    ...(volumes.length > 0 ? [loss] : []),
+    "A machine behind a firewall may still run its services, so make sure that each is switched off.",
+  ].join(" ");
+}
+
 const keysOf = (pod: Pod): string[] => claimNamesOf(pod).map((name) => `${pod.metadata.namespace}/${name}`);
 const uses = (pod: Pod, volumes: readonly PersistentVolume[]): boolean =>
   volumes.some((volume) => keysOf(pod).includes(claimKeyOf(volume)));

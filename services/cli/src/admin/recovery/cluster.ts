@@ -10,6 +10,7 @@ import { type Machine, NOT_A_MEMBER, PORTS, waitReady } from "@trireme/machine";
 import {
   type Problem,
   type ProjectPlan,
+  describeSilentNodes,
   groupVolumes,
   listAll,
   markLost,
@@ -37,7 +38,7 @@ import { restoreImages } from "./images.ts";
 import { awaitWorkloads } from "./steps.ts";
 import { waitUntil } from "./wait.ts";
 
-/** A node that does not complete a handshake within this time counts as lost. */
+/** A node that does not complete a handshake within this time is silent. */
 const PROBE_MS = 10_000;
 
 export interface RestoredCluster {
@@ -47,7 +48,15 @@ export interface RestoredCluster {
   readonly hosts: readonly Machine[];
 }
 
-export async function restoreData(access: Access, cluster: RestoredCluster, progress: Progress): Promise<void> {
+/** Throws unless the user agrees. */
+type Confirm = (consequence: string) => Promise<void>;
+
+export async function restoreData(
+  access: Access,
+  cluster: RestoredCluster,
+  confirm: Confirm,
+  progress: Progress,
+): Promise<void> {
   const { client } = access;
   const { root, server, hosts } = cluster;
   if (hosts.length === 0) {
@@ -63,7 +72,7 @@ export async function restoreData(access: Access, cluster: RestoredCluster, prog
   await patchSettings(client, { data: { "backup.repository": root } });
 
   const others = (await listAll(client, NODES)).filter((node) => !isOwn(node));
-  await Promise.all(others.map((node) => retireIfLost(access, node, server, progress)));
+  await removeSilentNodes(client, others, { server, confirm, progress });
   // The restored status of a node says nothing about its new agent.
   await Promise.all(hosts.map(waitReady));
   await waitUntil(`${own.join(", ")} are ready`, async () => {
@@ -119,15 +128,27 @@ async function restoreNewest(client: ApiClient, plan: ProjectPlan, progress: Pro
   }
 }
 
-async function retireIfLost(access: Access, node: Node, server: Machine, progress: Progress): Promise<void> {
-  const { name } = node.metadata;
-  if (await isAlive(node)) {
+/** Removes the `nodes` that do not respond, once the user has confirmed that. A firewall can silence a running node. */
+export async function removeSilentNodes(
+  client: ApiClient,
+  nodes: readonly Node[],
+  { confirm, progress, server }: { server: Pick<Machine, "address">; confirm: Confirm; progress: Progress },
+): Promise<void> {
+  const responses = await Promise.all(nodes.map(isAlive));
+  const names = nodes.map(({ metadata }) => metadata.name);
+  const silent = names.filter((_, i) => !responses[i]);
+  for (const name of names.filter((_, i) => responses[i])) {
     progress.note(
       `warning: a node responds at the address of ${name}, so the volumes of ${name} are not restored.\n` +
         `  If it does not reconnect, run there: tri agent --join ${server.address} --install\n` +
         `  If its data is lost, run here: tri node recover ${name}`,
     );
-  } else await progress.step(`remove ${name}`, () => removeLostMachine(access.client, name, progress.note));
+  }
+  if (silent.length === 0) return;
+  await confirm(describeSilentNodes(silent, await readFacts(client)));
+  await Promise.all(
+    silent.map((name) => progress.step(`remove ${name}`, () => removeLostMachine(client, name, progress.note))),
+  );
 }
 
 /** Whether the node's agent or perimeter responds. A forged response could only keep its volumes from being restored. */

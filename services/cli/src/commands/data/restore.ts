@@ -22,11 +22,14 @@ import { STATE_ROOT, findCluster } from "../../lab/local/state.ts";
 import { up } from "../../lab/local/up.ts";
 import { checkNewNode, defaultAddress, defaultName } from "../../admin/machine/defaults.ts";
 import { rejectOldCluster } from "../../shared/host/old-cluster.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printNote, printable } from "../../kubectl/objects/output.ts";
 import { findPrograms } from "../../shared/host/programs.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { type RestoredCluster, restoreData } from "../../admin/recovery/cluster.ts";
 import { installPrograms } from "../../checkout/install.ts";
 import { cgroupOption, setUp, startMachine } from "../machines/machine.ts";
+import { prompt } from "../options/confirm.ts";
 import { withServers } from "./backup.ts";
 
 const REVIVED = `Users and certificates that were ended after the backup are valid again.
@@ -35,9 +38,9 @@ Check \`tri user list\`, and repeat \`tri user remove\` and \`tri user revoke\`.
 
 const RESTORE_HELP = `
 From a repository, it needs only the recovery key, and for S3 AWS_ACCESS_KEY_ID and
-AWS_SECRET_ACCESS_KEY. It starts this machine as a server and node, removes the machines that do not
-respond, restores their images, volumes and folders here, and waits for the services. Other
-machines then join as usual. An interrupted command can be repeated.
+AWS_SECRET_ACCESS_KEY. It starts this machine as a server and node, and asks before it removes the
+machines that do not respond. It restores their images, volumes and folders here, and waits for the
+services. Other machines then join as usual. An interrupted command can be repeated.
 
 A file has only the cluster's state. With --name and --address, it is restored to --data-dir for
 tri server to start.
@@ -57,6 +60,7 @@ interface RestoreOptions {
   readonly name?: string;
   readonly address?: string;
   readonly force: boolean;
+  readonly yes: boolean;
 }
 
 interface Source extends BackupFile {
@@ -73,6 +77,7 @@ export function restoreCommand(): Command {
       .option("--name <name>", "the server's name (default for a repository: its host name)")
       .option("--address <ip>", "the server's address (default for a repository: that of its default route)")
       .option("--force", "replace the data of existing servers", false)
+      .option("-y, --yes", "remove the machines that do not respond without a prompt", false)
       .addOption(cgroupOption().hideHelp())
       .addHelpText("after", RESTORE_HELP),
   ).action(async (given: string, options: RestoreOptions) => {
@@ -94,7 +99,7 @@ export function restoreCommand(): Command {
 
 async function restoreCluster(
   { root, ...source }: Source,
-  { cluster = "local", force }: RestoreOptions,
+  { cluster = "local", force, yes }: RestoreOptions,
 ): Promise<void> {
   requireControl(cluster);
   rejectOldCluster(`${STATE_ROOT}/${cluster}`);
@@ -109,7 +114,7 @@ async function restoreCluster(
       const server = plan.servers[0]!;
       if (root !== undefined) replaceFileSync(`${server.dir}/${UNFINISHED}`, "");
       await up({ cluster }, progress);
-      if (root !== undefined) await finish(adminAccess(plan), { root, server, hosts: plan.nodes });
+      if (root !== undefined) await finish(adminAccess(plan), { root, server, hosts: plan.nodes }, yes);
       process.stdout.write(`cluster ${cluster} is restored ${sourceOf(backup.manifest)}\n`);
       process.stderr.write(REVIVED);
     });
@@ -118,7 +123,7 @@ async function restoreCluster(
 
 async function restoreMachine(
   source: Required<Source>,
-  { dataDir, cgroup, force, ...given }: RestoreOptions,
+  { dataDir, cgroup, force, yes, ...given }: RestoreOptions,
 ): Promise<void> {
   const dir = resolve(dataDir);
   const existing = readHostFile(dir);
@@ -133,7 +138,7 @@ async function restoreMachine(
     await restoreState(source, server, force);
   }
   await startMachine(options, "server");
-  await finish(await serverAccess(dir), { root: source.root, server, hosts: [server] });
+  await finish(await serverAccess(dir), { root: source.root, server, hosts: [server] }, yes);
   process.stdout.write("the cluster is restored; to join other machines: tri cluster token create\n");
 }
 
@@ -173,8 +178,15 @@ function isUnfinished(dir: string): boolean {
   return existsSync(`${dir}/${UNFINISHED}`) && readHostFile(dir) !== undefined;
 }
 
-async function finish(access: Access, cluster: RestoredCluster): Promise<void> {
-  await restoreData(access, cluster, createProgress()).finally(() => access.client.close());
+async function finish(access: Access, cluster: RestoredCluster, yes: boolean): Promise<void> {
+  const confirm = async (consequence: string): Promise<void> => {
+    printNote(printable(consequence));
+    if (yes || (await prompt("Continue?"))) return;
+    throw cliError("not-confirmed", "not confirmed, so only the cluster's state is restored, and no volume", {
+      fix: "once those machines are switched off, run the command again with --yes",
+    });
+  };
+  await restoreData(access, cluster, confirm, createProgress()).finally(() => access.client.close());
   rmSync(`${cluster.server.dir}/${UNFINISHED}`);
 }
 
