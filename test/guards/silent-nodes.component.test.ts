@@ -11,7 +11,7 @@ import {
 import { afterAll, expect, it } from "vitest";
 import { removeSilentNodes } from "../../services/cli/src/admin/recovery/cluster.ts";
 import { createProgress } from "../../services/cli/src/shared/progress.ts";
-import { startCluster } from "./cluster.ts";
+import { run, startCluster } from "./cluster.ts";
 
 const { client, stop } = await startCluster();
 afterAll(stop);
@@ -48,4 +48,16 @@ it("a restore of the cluster removes a silent node only once the loss of its wri
   expect((await nodes.get("quiet")).spec?.unschedulable).toBeUndefined();
   await remove(() => Promise.resolve());
   await expect(nodes.get("quiet")).rejects.toThrow("not found");
+});
+
+it("a move asks before it chooses a standby's folder while the primary is silent", async () => {
+  await silentNode("primary");
+  const check = { phase: "Conflict", newer: [{ node: "node1", epoch: 5 }], waitingFor: ["primary"] };
+  const body = { status: { data: { check } } };
+  await volumes.patch("primary", { type: "merge", subresource: "status", body });
+  await expect(run("tri volume move primary --to node1 -p default")).rejects.toThrow(
+    /not confirmed[^]*loses the writes that only other nodes have[^]*no report from primary/,
+  );
+  const { spec, status } = await claims.get("primary");
+  expect([spec.replace, status?.data?.progress]).toEqual([undefined, undefined]);
 });

@@ -244,7 +244,8 @@ it("leads to the newest data after the cluster's state has returned to before a 
     return `${found} ${node}`;
   });
   expect(secondsIn(before.spec.local!.path)).toEqual(stale);
-  await tri(command);
+  await expect(tri(command)).rejects.toThrow("loses the writes that only other nodes have");
+  await tri(`${command} --yes`);
   expect(secondsIn((await protectedVolume()).spec.local!.path)).toContain(newest);
   await advised("tar");
   for (const name of MACHINES) rmSync(join(HOSTS, name, "local-path/_set-aside"), { recursive: true, force: true });

@@ -16,6 +16,7 @@ import { interruptible } from "../../shared/interrupt.ts";
 import { currentProject, readProject } from "../../shared/compose/read.ts";
 import { moveOut } from "../../projects/project/move-out.ts";
 import { openDestination, openSource } from "../../projects/volumes/endpoints.ts";
+import { describeConflicts } from "../../projects/volumes/conflicts.ts";
 import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
 import { createClaim, findVolume } from "../../projects/volumes/resolve.ts";
 import { describeSnapshots, movedClaims } from "../../projects/volumes/restore.ts";
@@ -38,6 +39,12 @@ const VOLUME = ["<volume>", "a claim, a service, or SERVICE:/PATH"] as const;
 interface RestoreOptions extends ScopeOptions {
   readonly snapshot?: string;
   readonly node?: string;
+  readonly yes?: boolean;
+}
+
+interface MoveOptions extends ScopeOptions {
+  readonly to?: string;
+  readonly class?: string;
   readonly yes?: boolean;
 }
 
@@ -131,15 +138,18 @@ function moveCommand(): Command {
     .description("move a service's volumes to another node, or a volume to another class")
     .argument(...VOLUME)
     .option("--to <node>", "the destination node")
-    .option("--class <name>", "the destination StorageClass");
-  return withScope(command).action(
-    (word: string, options: ScopeOptions & { readonly to?: string; readonly class?: string }) =>
-      withClient(options, async (access) => {
-        if (!options.to === !options.class) throw cliError("usage", "a move needs either --to or --class");
-        const volume = await findVolume(access, word, { ...options, mayBeSeveral: !options.class });
-        if (options.class) return moveToClass(volume, options.class, printLine, interruptible);
-        await moveClaims(access.client, volume.namespace, movedClaims(volume), options.to!, printLine, interruptible);
-      }),
+    .option("--class <name>", "the destination StorageClass")
+    .option("-y, --yes", "choose between the folders of a volume in conflict without a prompt");
+  return withScope(command).action((word: string, options: MoveOptions) =>
+    withClient(options, async (access) => {
+      if (!options.to === !options.class) throw cliError("usage", "a move needs either --to or --class");
+      const volume = await findVolume(access, word, { ...options, mayBeSeveral: !options.class });
+      if (options.class) return moveToClass(volume, options.class, printLine, interruptible);
+      const claims = movedClaims(volume);
+      const loss = await describeConflicts(access.client, volume.namespace, claims, options.to!);
+      if (loss !== undefined) await confirmUnless(options.yes)(loss);
+      await moveClaims(access.client, volume.namespace, claims, options.to!, printLine, interruptible);
+    }),
   );
 }
 
