@@ -1,6 +1,7 @@
 /** Goal: a rollback runs no task and makes no number, and a task runs only if it or a dependency has changed. */
 import { writeFileSync } from "node:fs";
-import { JOBS, type Job, PODS, PROJECTS, type Project } from "@trireme/api";
+import { DEPLOYMENTS, type Deployment, JOBS, type Job, PODS, PROJECTS, type Pod, type Project, formatTime } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import { afterAll, beforeEach, expect, it } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
@@ -68,6 +69,60 @@ it("skips that revision with rollback_on_errors, but not with its data", async (
   await failRequestsOfSecond();
   expect(await run("tri rollback --dry-run")).toMatch(/2 was failing requests, and is skipped\n.* to revision 1/);
   await expect(run("tri rollback --data --yes")).rejects.toThrow("--to-revision 2 or 1");
+});
+
+function upWithWorker(worker: string, web: string, others = {}): Promise<string> {
+  const services = { web: { image: web, expose: [80] }, worker: { image: worker, restart: "always" }, ...others };
+  writeFileSync("compose.yaml", JSON.stringify({ services }));
+  return run("tri apply");
+}
+
+/** Reports a third run of the worker, whose second has ended after the release. Waits until the Project records that. */
+async function crashWorker(): Promise<void> {
+  const latest = async () => (await projects().get(name)).status!.revisions!.at(-1)!;
+  const { durationSeconds = 0, time } = await latest();
+  const finishedAt = formatTime(Date.parse(time) + 1000 * (durationSeconds + 15));
+  const lastState = { terminated: { exitCode: 1, startedAt: time, finishedAt } };
+  const pods = client.resource<Pod>(PODS, name);
+  const { items } = await pods.list();
+  for (const { metadata, status } of items.filter((one) => one.metadata.name.startsWith("worker"))) {
+    // A start in the future keeps the crash recent, however fast the virtual time passes.
+    const state = { running: { startedAt: "2200-01-01T00:00:00Z" } };
+    const body = { status: { containerStatuses: [{ ...status!.containerStatuses![0], restartCount: 2, lastState, state }] } };
+    await ignoring("NotFound", pods.patch(metadata.name, { type: "merge", subresource: "status", body }));
+  }
+  await expect.poll(async () => (await latest()).crashed, { timeout: 30_000 }).toEqual(["worker"]);
+}
+
+it("a failed release does not return to a revision that crashed soon after its release", async () => {
+  await upWithWorker("worker1", "web1");
+  await upWithWorker("worker2", "web1");
+  await crashWorker();
+  await expect(upWithWorker("worker2", "bad")).rejects.toThrow(
+    /rolled back to revision 1, which is running, since worker crashed soon after the release of revision 2/,
+  );
+  const { spec } = await client.resource<Deployment>(DEPLOYMENTS, name).get("worker");
+  expect(spec.template.spec!.containers[0]!.image).toBe("worker1");
+  expect(await run("tri rollback --history")).toMatch(/^2 .* crashed /m);
+});
+
+it("`tri rollback` skips a revision that has crashed, but not with its data", async () => {
+  await upWithWorker("worker1", "web1");
+  await upWithWorker("worker2", "web1");
+  await crashWorker();
+  await upWithWorker("worker3", "web1");
+  expect(await run("tri rollback --dry-run")).toMatch(/so that revision is skipped\n.* to revision 1/);
+  await expect(run("tri rollback --data --yes")).rejects.toThrow("--to-revision 2 or 1");
+});
+
+it.each([
+  ["has upgraded a database", { db: { image: "mysql:8" } }, { db: { image: "mysql:9" } }],
+  ["has added a service", {}, { mail: { image: "mail" } }],
+])("a failed release returns to a crashed revision that %s, and says so", async (_, before, after) => {
+  await upWithWorker("worker1", "web1", before);
+  await upWithWorker("worker2", "web1", after);
+  await crashWorker();
+  await expect(upWithWorker("worker2", "bad", after)).rejects.toThrow("to revision 2, although worker crashed");
 });
 
 it("runs the tasks of a new version that a patch writes over a rollback", async () => {

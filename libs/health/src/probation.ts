@@ -5,10 +5,10 @@
  */
 import { type Alert, type ApplicationHealth, type Probation, type Project, formatTime } from "@trireme/api";
 import { isStopped } from "@trireme/contracts";
-import { dataRollbackCommand, previousRevision } from "@trireme/release";
+import { PROBATION_MS, dataRollbackCommand, previousRevision } from "@trireme/release";
 import type { LaterChange } from "./changes/later-changes.ts";
 import type { Context, Counts, Route } from "./facts.ts";
-import { PROBATION_MS, commitClause, describeChange, isReleasing, suspectRelease } from "./release.ts";
+import { commitClause, describeChange, isReleasing, suspectRelease } from "./release.ts";
 import { listed } from "./text.ts";
 
 /** The period that `Route.recent` covers. */

@@ -1,15 +1,13 @@
 import { type Project, findCondition } from "@trireme/api";
 import { projectUser } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
-import { type Commit, describeCommit, previousRevision } from "@trireme/release";
+import { type Commit, PROBATION_MS, describeCommit, previousRevision } from "@trireme/release";
 import type { LaterChange } from "./changes/later-changes.ts";
 import type { Context, Finding } from "./facts.ts";
 import { listed, quoted } from "./text.ts";
 
 /** An outage that begins this soon after a failed release is its result. */
 const AFTERMATH_MS = 60_000;
-/** A problem that begins this soon after the start of a good release, or after another change, may be its result. */
-export const PROBATION_MS = 900_000;
 
 /** Each request has its own alert, so that each failure sends a message. */
 const alertIdOf = ({ metadata }: Project): string => `release/${metadata.name}/${metadata.generation}`;

@@ -71,20 +71,22 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
 
 /**
  * Returns the last good revision before the current one. With `skipsFailing`, it did not fail requests when it last ran.
- * An unfinished rollback repeats.
+ * With `skipsCrashed`, it has not crashed either, unless all have. An unfinished rollback repeats.
  */
 export function previousRevision<T extends ProjectRevision>(
   history: readonly T[],
-  { skipsFailing = false } = {},
+  { skipsCrashed = true, skipsFailing = false } = {},
 ): T | undefined {
   const current = history.at(-1);
-  const isSkipped = (revision: number) =>
-    skipsFailing && history.findLast((one) => one.revision === revision)!.failedRequests;
+  const lastRun = (revision: number): T => history.findLast((one) => one.revision === revision)!;
+  const isSkipped = (revision: number) => skipsFailing && lastRun(revision).failedRequests;
   const isEarlier = ({ digest, revision }: T): boolean =>
     revision === current!.revision
       ? current!.outcome !== "good"
       : revision < current!.revision && digest !== current!.digest && !isSkipped(revision);
-  return lastGoodRevision(history.filter(isEarlier));
+  const earlier = history.filter(isEarlier);
+  const stable = earlier.filter(({ revision }) => revision === current!.revision || !lastRun(revision).crashed?.length);
+  return lastGoodRevision(skipsCrashed ? stable : earlier) ?? lastGoodRevision(earlier);
 }
 
 /** Whether a project lets failed requests decide. Any visitor can cause them, so otherwise they are only reported. */

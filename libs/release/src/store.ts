@@ -23,6 +23,7 @@ import {
 import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
+import { MAX_CRASHED } from "./crashes.ts";
 import { MAX_REVISIONS, type Revision, commitOf, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
 import { MAX_RECORDED_TASKS } from "./tasks.ts";
@@ -193,12 +194,12 @@ export function historyEntries(
 
 /** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
 function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
-  const { revision, secretName, digest, time, cause, outcome, rollback, completedTasks = [] } = annotated;
+  const { revision, secretName, digest, time, cause, outcome, rollback, completedTasks = [], crashed = [] } = annotated;
   const commit = commitOf(annotated);
   const isWellFormed =
     /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
     /^\d{4}-/.test(formatTime(Date.parse(time))) &&
-    [secretName, digest, cause, ...Object.values(commit), ...completedTasks].every(
+    [secretName, digest, cause, ...Object.values(commit), ...completedTasks, ...crashed].every(
       (text) => typeof text === "string" && text.length <= 253,
     );
   if (!isWellFormed) throw new Error("a field has the wrong type");
@@ -212,6 +213,7 @@ function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
     ...(rollback === true && { rollback }),
     ...(annotated.restored === true && { restored: true }),
     ...(annotated.failedRequests === true && { failedRequests: true }),
+    ...(crashed.length > 0 && { crashed: [...crashed].slice(0, MAX_CRASHED) }),
     ...(completedTasks.length > 0 && { completedTasks: [...completedTasks].slice(0, MAX_RECORDED_TASKS) }),
     ...((outcome === "good" || outcome === "failed" || outcome === "rejected") && { outcome }),
   };

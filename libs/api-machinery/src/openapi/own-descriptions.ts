@@ -59,6 +59,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectRevision.rollback": "Whether the release has returned to an earlier revision.",
   "ProjectRevision.restored": "Whether the release has also returned the volumes to a backup.",
   "ProjectRevision.failedRequests": "Whether it was failing requests when the next release began.",
+  "ProjectRevision.crashed": "The services that crashed within 15 minutes of the release, and have not recovered.",
   "ProjectRevision.completedTasks": "The services that have run to completion. They need no workload afterwards.",
   "ProjectRevision.secretName": "Name of the Secret with the version.",
   "ProjectRevision.digest": "sha256:HEX of the inflated JSON in the Secret.",

@@ -41,7 +41,7 @@ export function ChangeLink({ id, className, children }: { id: string; className?
 
 /** The outcome of a revision. `text` replaces its word. */
 export function Outcome({
-  of: { failedRequests, outcome: stored },
+  of: { crashed, failedRequests, outcome: stored },
   text,
   isRunning,
 }: {
@@ -49,7 +49,8 @@ export function Outcome({
   text?: string | undefined;
   isRunning?: boolean;
 }) {
-  const outcome = failedRequests ? "failed requests" : stored;
+  const doubt = crashed?.length && stored === "good" ? "crashed" : undefined;
+  const outcome = doubt ?? (failedRequests ? "failed requests" : stored);
   const tone = outcome === "good" ? "ok" : outcome ? "warning" : isRunning ? "busy" : "idle";
   return <StatusLabel status={{ tone, label: printable(text ?? outcome ?? (isRunning ? "running" : "unknown")) }} />;
 }

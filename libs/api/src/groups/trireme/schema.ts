@@ -75,6 +75,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   completedTasks: list(16, "string"),
   restored: bool(17),
   failedRequests: bool(18),
+  crashed: list(19, "string"),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

@@ -16,6 +16,7 @@ import {
   changedNames,
   defaultRollback,
   describeCommit,
+  describeCrashes,
   hasReturned,
   isClaim,
   previousRevision,
@@ -130,16 +131,19 @@ async function rollBackProject(
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
 }
 
-/** Any visitor can cause failed requests, so they must not decide how much data a rollback discards. */
+/** A visitor can cause failed requests or a crash, so they must not decide how much data a rollback discards. */
 function reportSkipped(history: readonly Revision[], target: Revision, { data }: RollbackOptions): void {
-  const { failedRequests, revision } = previousRevision(history)!;
-  const cause = `revision ${revision} was failing requests`;
+  const previous = previousRevision(history, { skipsCrashed: false })!;
+  const { crashed = [], failedRequests, revision } = previous;
+  const hasCrashed = crashed.length > 0;
+  const cause = hasCrashed ? plainLine(describeCrashes(previous)) : `revision ${revision} was failing requests`;
   if (revision === target.revision) {
-    if (failedRequests) printNote(`warning: ${cause} when it was replaced; --to-revision selects another`);
+    if (hasCrashed) printNote(`warning: ${cause}, but there is no better revision`);
+    else if (failedRequests) printNote(`warning: ${cause} when it was replaced; --to-revision selects another`);
     return;
   }
   if (data) throw cliError("conflict", cause, { fix: `choose with --to-revision ${revision} or ${target.revision}` });
-  printLine(`${cause}, and is skipped`);
+  printLine(`${cause}, ${hasCrashed ? "so that revision" : "and"} is skipped`);
 }
 
 /** After a rollback the previous revision is one further back, so a repeated command would lose more data. */
@@ -164,9 +168,15 @@ async function planData({ client }: Access, name: string, history: readonly Revi
   return { ...plan, consequence: `${name} returns to revision ${revision}. ${plan.consequence}` };
 }
 
+function describeOutcome({ crashed = [], failedRequests, outcome }: Revision): string {
+  if (outcome !== "good") return outcome ?? "unknown";
+  if (crashed.length > 0) return "crashed";
+  return failedRequests ? "failed requests" : outcome;
+}
+
 function formatHistory(history: readonly Revision[]): string {
   const rows = history.map((entry, i) => {
-    const { revision, time, author, cause, version, outcome } = entry;
+    const { revision, time, author, cause, version } = entry;
     const previous = history[i - 1]?.version;
     return [
       String(revision),
@@ -174,7 +184,7 @@ function formatHistory(history: readonly Revision[]): string {
       author ?? "-",
       plainLine(describeCommit(entry) || "-"),
       cause,
-      outcome === "good" && entry.failedRequests ? "failed requests" : (outcome ?? "unknown"),
+      describeOutcome(entry),
       previous === undefined ? "" : changedNames(previous, version).join(", "),
     ];
   });

@@ -13,7 +13,7 @@ import {
   submitRelease,
 } from "@trireme/release";
 import type { ControllerContext, ReconcilerSpec } from "../../shared/context.ts";
-import { rollbackRisk } from "./rollback-risks.ts";
+import { rollbackRisk } from "../../shared/rollback-risks.ts";
 
 /** Rolls back a release that has failed its probation, if the project has opted in. Queue keys are projects. */
 export class RollbackController implements ReconcilerSpec {

@@ -21,6 +21,7 @@ import {
   projectFolders,
   projectUser,
 } from "@trireme/contracts";
+import { withCrashes } from "@trireme/release";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
@@ -32,6 +33,9 @@ import { assertRules, decideViolation } from "./rules.ts";
 
 /** Indexes the pods with a closed readiness gate by namespace. */
 const GATED = "serves-gate";
+
+const hasExited = ({ status }: Pod): boolean =>
+  status?.containerStatuses?.some(({ lastState, state }) => state?.terminated ?? lastState?.terminated) ?? false;
 
 export interface ActorHost {
   readonly system: ActorSystem;
@@ -65,6 +69,7 @@ export class ProjectController implements ReconcilerSpec {
       projects.onChange(({ object }) => enqueue(object.metadata.name)),
       volumes.onChange(({ object: { spec } }) => spec.hostPath && enqueue(spec.claimRef?.namespace ?? "")),
       ...[pods, deployments, statefulSets, daemonSets, jobs].map((informer) => informer.onChange(notify)),
+      pods.onChange(({ object }) => hasExited(object) && enqueue(object.metadata.namespace ?? "")),
       backups.onChange((change) => isFinishedBackup(change.object) && notify(change)),
       () => this.actors.forEach((_, name) => this.stop(name)),
     );
@@ -74,17 +79,19 @@ export class ProjectController implements ReconcilerSpec {
     if (this.context.caches.projects.get(name, name) === undefined && !this.hasWork(name)) return this.stop(name);
     if (!this.actors.has(name)) this.spawn(name);
     else if (this.hasWork(name)) this.actors.get(name)!.ref.send({ type: "changed" });
-    await this.showFolders(name);
+    await this.updateBetweenReleases(name);
   }
 
-  /** Folders also change between releases. During one, only the actor writes the status. */
-  private async showFolders(name: string): Promise<void> {
-    const { caches, client } = this.context;
+  /** Records the folders and the crashes. During a release, only the actor writes the status. */
+  private async updateBetweenReleases(name: string): Promise<void> {
+    const { caches, client, clock } = this.context;
     const project = caches.projects.get(name, name);
     if (project?.status === undefined || currentStep(project) !== "Done") return;
     const folders = projectFolders(name, caches.volumes.list());
-    if (jsonEqual(folders, project.status.folders ?? [])) return;
-    await client.resource<Project>(PROJECTS, name).updateStatus({ ...project, status: { ...project.status, folders } });
+    const revisions = withCrashes(project.status.revisions ?? [], caches.pods.list(name), clock.now());
+    if (jsonEqual([folders, revisions], [project.status.folders ?? [], project.status.revisions ?? []])) return;
+    const status = { ...project.status, folders, revisions };
+    await client.resource<Project>(PROJECTS, name).updateStatus({ ...project, status });
   }
 
   private hasWork(name: string): boolean {

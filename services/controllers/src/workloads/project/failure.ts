@@ -3,14 +3,17 @@ import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus, Releas
 import {
   type AutomaticRollback,
   type Reinstatement,
+  type Release,
   type Revision,
   dataRollbackCommand,
   isRequested,
   lastGoodRevision,
+  previousRevision,
   recoveryProblems,
   releaseIn,
   serviceNames,
 } from "@trireme/release";
+import { rollbackRisk } from "../../shared/rollback-risks.ts";
 import { withOutcome, withRollback } from "./history.ts";
 import {
   type Decision,
@@ -38,6 +41,35 @@ export function fallback({ project, release }: Pick<Failing, "project" | "releas
   }
   const good = lastGoodRevision(revisions);
   return good?.digest === release.source.digest && !release.baseline.restartedAt ? undefined : good;
+}
+
+/**
+ * Returns the revision that replaces a {@link fallback} that has crashed. A restart keeps its version, and a release of
+ * some services cannot return the others.
+ */
+export function stableFallback(failing: Pick<Failing, "project" | "release">): ProjectRevision | undefined {
+  const { project, release } = failing;
+  const last = fallback(failing);
+  const isWhole = release.kind === "Update" && release.skipped.length === 0;
+  if (!last?.crashed?.length || !isWhole || last.digest === release.source.digest) return undefined;
+  const revisions = project.status!.revisions!;
+  const older = previousRevision(revisions.slice(0, revisions.indexOf(last) + 1));
+  return older?.crashed?.length ? undefined : older;
+}
+
+/** Whether a failed release may also undo the crashed revision. An automatic rollback adds and removes no older service. */
+export function mayReturnFurther(
+  crashed: Revision,
+  target: Revision,
+  members: readonly KubeObject[],
+  { baseline }: Release,
+): boolean {
+  const servicesOf = ({ version }: Revision): string => serviceNames(version.objects).toSorted().join();
+  return (
+    servicesOf(crashed) === servicesOf(target) &&
+    recoveryProblems(baseline.holdings, target).length === 0 &&
+    rollbackRisk({ current: crashed, target, members, failedService: undefined, skipped: [] }) === undefined
+  );
 }
 
 export const rollsBack = (failing: Failing): boolean =>

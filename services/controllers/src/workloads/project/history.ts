@@ -18,10 +18,11 @@ export function withRevision(history: History, entry: Entry, moment: Moment): Pr
   return withEntry(history, entry, Math.max(0, ...history.map(({ revision }) => revision)) + 1, moment);
 }
 
-/** Adds a return to a revision, whose tasks have completed before. */
+/** Adds a return to a revision, whose tasks have completed before. Its crashes still count. */
 export function withRollback(history: History, revision: number, entry: Entry, moment: Moment): ProjectRevision[] {
-  const { completedTasks } = history.findLast((one) => one.revision === revision) ?? {};
-  return withEntry(history, { ...entry, rollback: true, ...(completedTasks && { completedTasks }) }, revision, moment);
+  const { completedTasks, crashed } = history.findLast((one) => one.revision === revision) ?? {};
+  const inherited = { ...(completedTasks && { completedTasks }), ...(crashed && { crashed }) };
+  return withEntry(history, { ...entry, rollback: true, ...inherited }, revision, moment);
 }
 
 function withEntry(history: History, entry: Entry, revision: number, { project, now }: Moment): ProjectRevision[] {

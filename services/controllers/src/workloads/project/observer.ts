@@ -40,6 +40,7 @@ import {
   releaseIn,
   serviceNames,
   serviceState,
+  withCrashes,
   withCurrentClasses,
   writeVersion,
 } from "@trireme/release";
@@ -59,7 +60,7 @@ import {
   requiredGrade,
   workingEndpoints,
 } from "./endpoints.ts";
-import { fallback } from "./failure.ts";
+import { fallback, mayReturnFurther, stableFallback } from "./failure.ts";
 import { withCompletions, withOutcome } from "./history.ts";
 import { MemberCache } from "./member-cache.ts";
 import type { Members } from "./members.ts";
@@ -177,7 +178,7 @@ export class Observer {
     const changed = [...(latest ? changedNames(latest.version, wanted) : []), ...(project.spec.restartServices ?? [])];
     const visits = isRepeated ? [] : await this.visitAll(project, live, changed);
     const isCredited = await this.hasRun(project, { latest, good: earlier }, live, visits);
-    const credited = isCredited ? withOutcome(stored, "good") : stored;
+    const credited = isCredited ? withOutcome(stored, "good") : withCrashes(stored, live.pods, moment.now);
     // A task that no service waits for may have completed after its release.
     const history = credited.at(-1)?.outcome === "good" ? withCompletions(credited, statesOf(live)) : credited;
     const current = latest && { ...history.at(-1)!, version: latest.version };
@@ -243,7 +244,12 @@ export class Observer {
     const version = await this.version(release.source);
     if (release.step === "Return") {
       const present = await members.list();
-      const target = await this.target(fallback({ ...moment, release })!, version, present, release);
+      const last = await this.target(fallback({ ...moment, release })!, version, present, release);
+      const entry = stableFallback({ ...moment, release });
+      const stable = entry && (await this.target(entry, version, present, release));
+      const isSafe =
+        typeof last === "object" && typeof stable === "object" && mayReturnFurther(last, stable, present, release);
+      const target = isSafe ? stable : last;
       return { type: "Return", ...moment, release, target, members: present };
     }
     if (typeof version === "string") return { type: "Unreadable", ...moment, reason: version };

@@ -16,9 +16,11 @@ import { isConverted, isVersion } from "@trireme/compose";
 import { COPY_LABEL, nameInFile, urlsOf } from "@trireme/contracts";
 import type { Visit } from "@trireme/health";
 import {
+  describeCrashes,
   idOf,
   isClaim,
   isReturn,
+  lastGoodRevision,
   leavingMembers,
   nodeDownWarnings,
   serviceNames,
@@ -133,8 +135,17 @@ export function decidePrune(pruning: Pruning): Decision {
     const cleanUp = mayCleanUp && { pins, readOnlyFolders: unwrittenFolders(pruning, remaining) };
     return { ...cleanUp, deletions, status: finish(pruning, "Succeeded", message, record) };
   }
-  const message = `${version.name} was rolled back to revision ${release.returnsTo}, which is running; ${unrestored(version)}${omitted}`;
+  const message = `${version.name} was rolled back to revision ${release.returnsTo}, ${describeTarget(pruning)}; ${unrestored(version)}${omitted}`;
   return { pins, deletions, status: finish(pruning, "RolledBack", message, record) };
+}
+
+/** Describes the target of an automatic rollback, and the crashed revision that it has skipped. */
+function describeTarget({ project }: InRelease): string {
+  const { revisions = [] } = project.status ?? {};
+  const target = revisions.at(-1);
+  if (target?.crashed?.length) return `although ${describeCrashes(target)}, since no older revision is safe`;
+  const skipped = lastGoodRevision(revisions.slice(0, -1));
+  return skipped?.crashed?.length ? `which is running, since ${describeCrashes(skipped)}` : "which is running";
 }
 
 function describeOmitted({ project, release }: InRelease): string {
