@@ -21,7 +21,7 @@ export * from "./prepare/ports.ts";
 export * from "./prepare/request.ts";
 export { mayCreate, readFolders } from "./prepare/storage.ts";
 export * from "./prepare/volumes.ts";
-export { PROBATION_MS, describeCrashes, withCrashes } from "./crashes.ts";
+export { PROBATION_MS, describeCrashes, withCrashes } from "./lifecycle/crashes.ts";
 export * from "./revisions.ts";
 export * from "./rollback-data.ts";
 export * from "./secrets.ts";

@@ -23,7 +23,7 @@ import {
 import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
-import { MAX_CRASHED } from "./crashes.ts";
+import { MAX_CRASHED } from "./lifecycle/crashes.ts";
 import { MAX_REVISIONS, type Revision, commitOf, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
 import { MAX_RECORDED_TASKS } from "./tasks.ts";

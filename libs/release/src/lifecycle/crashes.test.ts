@@ -2,7 +2,7 @@ import { type Pod, type ProjectRevision, formatTime } from "@trireme/api";
 import { NAME_LABEL, ON_FAILURE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { withCrashes } from "./crashes.ts";
-import { previousRevision } from "./revisions.ts";
+import { previousRevision } from "../revisions.ts";
 
 /** Returns the time at some seconds after the start of a release, which has taken 10 s. */
 const at = (seconds: number): string => formatTime(1_800_000_000_000 + 1000 * seconds);

@@ -1,7 +1,7 @@
 /** A release ends after seconds, so a revision that is good may still crash. It is then no target of a rollback. Pure. */
 import { type Pod, type ProjectRevision, controllerOf } from "@trireme/api";
+import { ownerOf } from "@trireme/compose";
 import { classifyPod, deadlinesAt } from "@trireme/diagnosis";
-import { ownerOf } from "./selection.ts";
 
 /** A problem that begins this soon after a good release, or after another change, may be its result. */
 export const PROBATION_MS = 900_000;
