@@ -1,5 +1,5 @@
 /** Goal: a revision is all that runs, a rollback returns all of it, and a restart is judged like a release. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import {
   DEPLOYMENTS,
   type Deployment,
@@ -79,6 +79,29 @@ it("returns to the old files of configs and secrets, and names the mounts that i
   const config = (await web()).spec.template.spec!.volumes!.find(({ configMap }) => configMap)!.configMap!.name;
   expect(members.find(({ metadata }) => metadata.name === config)).toMatchObject({ data: { app: "good" } });
   expect(members.find(({ metadata }) => metadata.name === "key")).toMatchObject({ data: { key: btoa("good") } });
+});
+
+it("a failed release leaves no pod on the edited file of the machine, and the next mounts that file again", async () => {
+  const release = (image: string, text: string): Promise<string> => {
+    writeFileSync("nginx.conf", text);
+    return apply(`image: ${image}, volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]`);
+  };
+  const mounted = async () => {
+    const { containers, volumes } = (await web()).spec.template.spec!;
+    const { persistentVolumeClaim, secret } = volumes![0]!;
+    if (persistentVolumeClaim) return "the file itself";
+    const { data } = await client.resource<Secret>(SECRETS, name).get(secret!.secretName!);
+    return atob(data![containers[0]!.volumeMounts![0]!.subPath!]!);
+  };
+  await release("v1", "good");
+  await expect(release("bad", "good")).rejects.toThrow("rolled back to revision 1");
+  expect(await mounted()).toBe("the file itself");
+  for (const text of ["broken", "still broken"]) {
+    await expect(release("bad", text)).rejects.toThrow(`have the old content of ${process.cwd()}/nginx.conf`);
+    expect([await mounted(), readFileSync("nginx.conf", "utf8")]).toEqual(["good", text]);
+  }
+  await release("v1", "good");
+  expect(await mounted()).toBe("the file itself");
 });
 
 it("records the commit, and a rollback returns to it", async () => {

@@ -144,6 +144,7 @@ export interface Conversion {
   /** All that the files name, whether it runs or not: object names of services, and sources of named volumes. */
   readonly declared: { readonly services: readonly string[]; readonly volumes: readonly string[] };
   readonly volumes: readonly ProjectVolume[];
+  readonly savedFiles: readonly SavedFile[];
   /** The folders out of which no symbolic link may be followed. */
   readonly folders: readonly string[];
   readonly images: readonly ServiceImage[];
@@ -154,6 +155,16 @@ export interface Conversion {
   readonly report: readonly ReportEntry[];
   /** Problems that do not belong to a key, such as unset variables. */
   readonly warnings: readonly string[];
+}
+
+/** The content of a read-only file that pods mount from the machine. It is no object, and only a rollback uses it. */
+export interface SavedFile {
+  readonly claim: string;
+  /** The checksum that the claim has with this content. */
+  readonly checksum: string;
+  /** In base64. */
+  readonly content: string;
+  readonly mode: number;
 }
 
 export type WorkloadKind = "Deployment" | "StatefulSet" | "DaemonSet" | "Job" | "CronJob";

@@ -19,6 +19,7 @@ export * from "./deployed/members.ts";
 export * from "./deployed/restrictions.ts";
 export * from "./deployed/routes.ts";
 export * from "./deployed/revisions.ts";
+export * from "./deployed/saved-files.ts";
 export { isMovedMount } from "./deployed/moved-mounts.ts";
 export * from "./deployed/one-off.ts";
 export { parseEnvFile } from "./load/env-file.ts";

@@ -8,7 +8,7 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
-import type { ProjectVersion } from "@trireme/compose";
+import { type ProjectVersion, replacedClaims } from "@trireme/compose";
 import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { idOf, ownerOf } from "./selection.ts";
 
@@ -34,6 +34,7 @@ export function isSameVersion(a: ProjectVersion, b: ProjectVersion): boolean {
     const { objects, ...rest } = storedForm({
       ...version,
       checksumKey: undefined,
+      savedFiles: undefined,
       declared: a.declared && b.declared && version.declared?.toSorted(),
     });
     return { ...rest, objects: Object.fromEntries(objects.map((one) => [idOf(one), one])) };
@@ -153,11 +154,15 @@ export function describeCommit({ commit, commitSubject, branch }: Commit): strin
 }
 
 /** Describes what a return to a version leaves as it is now: volumes, and the paths that it mounts from a machine. */
-export function unrestored({ objects }: ProjectVersion): string {
-  const paths = objects.flatMap(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.folder] ?? []);
-  const shown = [
-    ...paths.slice(0, MAX_NAMED).map((path) => path.slice(-200)),
-    ...(paths.length > MAX_NAMED ? ["and more"] : []),
-  ];
-  return `volumes keep their content${paths.length > 0 ? `, and so do these mounts of the machine: ${shown.join(", ")}` : ""}`;
+export function unrestored(version: ProjectVersion): string {
+  const replaced = replacedClaims(version);
+  const pathsOf = (isReplaced: boolean): string => {
+    const claims = version.objects.filter(({ metadata }) => replaced.includes(metadata.name) === isReplaced);
+    const paths = claims.flatMap(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.folder] ?? []);
+    const more = paths.length > MAX_NAMED ? ["and more"] : [];
+    return [...paths.slice(0, MAX_NAMED).map((path) => path.slice(-200)), ...more].join(", ");
+  };
+  const mounts = pathsOf(false) && `, and so do these mounts of the machine: ${pathsOf(false)}`;
+  const copies = pathsOf(true) && `; until the next \`tri up\`, the services have the old content of ${pathsOf(true)}`;
+  return `volumes keep their content${mounts}${copies}`;
 }

@@ -9,6 +9,7 @@ import {
   idOf,
   isFromManifest,
   ownerOf,
+  savedFilesOf,
   serviceName,
   usedBy,
 } from "@trireme/compose";
@@ -77,5 +78,8 @@ export function versionOf(whole: Conversion, skipped: readonly string[], latest:
   const objects = revisionObjects(whole, skipped, latest?.objects ?? []);
   // A rollback prunes nothing of an inactive service, so this lists only the orphans that the revision lacks.
   const missing = skipped.filter((name) => !declared.includes(name) && !objects.some((one) => ownerOf(one) === name));
-  return { name: whole.name, objects, inactive: [...whole.inactive, ...missing], declared };
+  // Only the machine with the files can save them.
+  const savedFiles = savedFilesOf(objects, [...whole.savedFiles, ...(latest?.savedFiles ?? [])]);
+  const inactive = [...whole.inactive, ...missing];
+  return { name: whole.name, objects, inactive, declared, ...(savedFiles.length > 0 && { savedFiles }) };
 }

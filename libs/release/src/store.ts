@@ -21,7 +21,7 @@ import {
   toBase64,
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
-import type { ProjectVersion } from "@trireme/compose";
+import type { ProjectVersion, SavedFile } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
 import { MAX_CRASHED } from "./lifecycle/crashes.ts";
 import { MAX_REVISIONS, type Revision, commitOf, storedForm } from "./revisions.ts";
@@ -144,11 +144,13 @@ export async function decodeVersion(
 /** Returns a version if it is well-formed and stays inside its project, or else the reason. */
 export function checkedVersion(project: string, version: ProjectVersion): ProjectVersion | string {
   try {
-    const { name, objects, inactive, declared = [] } = version;
+    const { name, objects, inactive, declared = [], savedFiles = [] } = version;
     if (name !== project) return "it belongs to another project";
     const lists: unknown[] = [inactive, declared];
     if (!lists.every((list) => Array.isArray(list) && list.every((one) => typeof one === "string")))
       return "it is malformed";
+    if (!savedFiles.every(isSavedFile)) return "it is malformed";
+    if (savedFiles.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} saved files`;
     if (objects.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} objects`;
     if (inactive.length + declared.length > 2 * MAX_OBJECTS) return "it names too many services";
     new NumericMaps().addAll(version);
@@ -159,6 +161,9 @@ export function checkedVersion(project: string, version: ProjectVersion): Projec
     return `it is malformed (${errorFrom(thrown).message})`;
   }
 }
+
+const isSavedFile = ({ checksum, claim, content, mode }: SavedFile): boolean =>
+  [checksum, claim, content].every((text) => typeof text === "string") && Number.isInteger(mode);
 
 /** Throws if an object does not match the schema of its kind. */
 function objectProblem(project: string, object: KubeObject): string | undefined {

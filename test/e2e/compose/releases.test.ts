@@ -115,6 +115,15 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       expect(Object.values<string>(data).map(atob)).toEqual(["good"]);
     }));
 
+  it("starts a pod after the rollback of a typo in a file of the machine", async () => {
+    const project = { services: { web: site(8_610, { "x-trireme": {} }) } };
+    await expectExit(0, apply("releases-direct", project));
+    const typo = apply("releases-direct", project, { "app.conf": "PORT 8080\n", "index.html": "good" });
+    expect(await expectExit(1, typo)).toMatch(/rolled back to revision 1.*old content of \S+app\.conf/);
+    await kubectl("delete", "pods", "--all", "-n", "releases-direct");
+    await eventually("the new pod serves", async () => expect(await fetchText(`http://${address}:8610/`)).toBe("good"));
+  });
+
   it("loses no request to a release that never listens", () =>
     underLoad("releases-silent", 8_613, async () => {
       // The Service changes as well, to a port on which the old pod does not listen.

@@ -16,7 +16,7 @@ import {
 import { applyDefaults, validateBuiltIn } from "@trireme/api-machinery";
 import { assert, parseJson } from "@trireme/base";
 import { LOOPBACK, NAME_LABEL, PART_OF_LABEL, PRIMARY_LABELS, type Standbys } from "@trireme/contracts";
-import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
+import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume, SavedFile } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
 import { type ExistingClaim, type MountPoint, existingClaims } from "./existing.ts";
@@ -121,6 +121,8 @@ export class Context {
   readonly conceal: (sum: string) => string;
   /** By name. */
   readonly claims = new Map<string, Claim>();
+  /** By claim. */
+  readonly savedFiles = new Map<string, SavedFile>();
   readonly warnings = new Set<string>();
   readonly report = new Report();
   /** By key, dependencies first. */

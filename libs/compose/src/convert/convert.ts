@@ -95,6 +95,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
       place: source.origin.keyPlace,
     })),
     volumes,
+    savedFiles: [...context.savedFiles.values()],
     folders: foldersOf(whole),
     inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
     directory: whole.directory,

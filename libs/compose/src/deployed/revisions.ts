@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { NAME_LABEL } from "@trireme/contracts";
-import type { Conversion } from "../conversion.ts";
+import type { Conversion, SavedFile } from "../conversion.ts";
 import type { Place } from "../error.ts";
 import type { Pin } from "./images.ts";
 
@@ -19,6 +19,7 @@ export interface ProjectVersion {
   readonly report?: string | undefined;
   /** The inspected images, by service. */
   readonly pins?: Readonly<Record<string, Pin>>;
+  readonly savedFiles?: readonly SavedFile[] | undefined;
 }
 
 /** Returns the adapted and ignored keys without their places. A revision has the first 16 digits of its SHA-256. */

@@ -1,4 +1,5 @@
 /** Bind mounts: the folder itself where the project and the node share a machine, and a copy elsewhere. */
+import { toBase64 } from "@trireme/api";
 import { baseName, isWithin, parentOf } from "../../files.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
@@ -34,6 +35,9 @@ const FILE_NAME = /[^/]\.[a-z]{2,6}$|file$|\/\.env$/i;
 /** Files such as /etc/localtime, which a cluster in a container cannot share. */
 const MACHINE_FILE = /^\/(?:etc\/[^/]+$|etc\/ssl\/certs\/ca-|usr\/)/;
 const SECRET_FILE = /\.(?:env|key|pem|p12|pfx|jks)\b|secret|passw|credential|token|shadow|\.ssh|\bid_|acme/i;
+
+/** Each revision has its saved files, and at most 16 MiB in all. */
+const MAX_SAVED_BYTES = 64 * 1024;
 
 /** Converts a bind mount, or returns undefined if it is ignored. `hasNested` is set if it contains other mounts. */
 export function bindMount(context: Context, service: Service, mount: Value, hasNested: boolean): Mounted | undefined {
@@ -121,6 +125,8 @@ class BindMount {
     const isCopied = liveMounts(workloads).some(
       ({ service: name, target, volume }) =>
         name === service.pod.name &&
+        // The saved file of a rollback only stands in for the claim.
+        volume.name !== existing?.name &&
         (volume.projected
           ? isWithin(targetOf(mount), target)
           : target === targetOf(mount) && !volume.persistentVolumeClaim),
@@ -186,6 +192,7 @@ class BindMount {
     const claim = claimFor(context, { ...request, names, folder, holdsData, isReadOnly, checksum: sum });
     if (claim.folder === undefined) return this.claim();
     if (sum !== undefined) service.pod.inputs.push(sum);
+    if (isLocal && sum !== undefined && !holdsData) this.save(claim, sum);
     const subject = bind.isFile ? "file" : "folder";
     if (!isLocal && sum !== undefined && bind.info !== undefined && sum !== localSum()) {
       const problem = `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine`;
@@ -208,6 +215,16 @@ class BindMount {
       subPath: mount.given("volume.subpath")?.text,
       seed: isSeeded ? { imagePath: targetOf(mount), owner: "" } : undefined,
     };
+  }
+
+  /** Keeps the content of a small read-only file that all users may read, and that is not a secret. */
+  private save({ name }: Claim, sum: string): void {
+    const { content = [], isFile, writers } = this.bind;
+    const [file] = content;
+    if (file === undefined || !isFile || writers.length > 0 || file.refusal || this.isSecret(content)) return;
+    const { mode = 0o644 } = file;
+    if (file.content.length > MAX_SAVED_BYTES || (mode & 0o004) === 0) return;
+    this.context.savedFiles.set(name, { claim: name, checksum: sum, content: toBase64(file.content), mode });
   }
 
   /** Whether nothing writes the path: no service, and no init container that fills an empty volume from its image. */

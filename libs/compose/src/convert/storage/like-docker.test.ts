@@ -29,6 +29,12 @@ services: {web: {image: a, secrets: [token], volumes: [./app.conf:/a:ro, ./tls.k
     expect(paths(applied(web(keys), { machine }))).toEqual(names.map((name) => `/shop/${name}`));
   });
 
+  it("are saved for a rollback, unless they are secret or another machine applies", () => {
+    const shared = applied(web(), { machine });
+    expect(shared.savedFiles).toMatchObject([{ content: btoa("1"), mode: 0o644 }]);
+    expect(applied(web(), {}, shared).savedFiles).toEqual([]);
+  });
+
   it("keep their mode, so that an unchanged file restarts nothing", () => {
     const copied = applied(web());
     const shared = applied(web(), { machine });

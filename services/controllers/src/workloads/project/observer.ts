@@ -14,7 +14,7 @@ import {
   isPodReady,
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import { type ProjectVersion, withKeptRestrictions } from "@trireme/compose";
+import { type ProjectVersion, withKeptRestrictions, withSavedFiles } from "@trireme/compose";
 import { GRADE, type Visit, probesOf, releaseKeyOf } from "@trireme/health";
 import {
   type ClaimNodes,
@@ -347,7 +347,7 @@ export class Observer {
     const stored = await this.version(entry);
     if (typeof stored === "string") return stored;
     const version = restricted(
-      typeof failed === "string" ? stored : withCurrentClasses(stored, failed),
+      typeof failed === "string" ? stored : withSavedFiles(withCurrentClasses(stored, failed), failed),
       members,
       skipped,
     );
