@@ -81,7 +81,7 @@ it("returns to the old files of configs and secrets, and names the mounts that i
   expect(members.find(({ metadata }) => metadata.name === "key")).toMatchObject({ data: { key: btoa("good") } });
 });
 
-it("a failed release leaves no pod on the edited file of the machine, and the next mounts that file again", async () => {
+it("a failed release leaves no pod on an edited file of the machine, and the next mounts that file", async () => {
   const release = (image: string, text: string): Promise<string> => {
     writeFileSync("nginx.conf", text);
     return apply(`image: ${image}, volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]`);

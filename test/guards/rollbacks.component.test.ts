@@ -77,7 +77,7 @@ function upWithWorker(worker: string, web: string, others = {}): Promise<string>
   return run("tri apply");
 }
 
-/** Reports a third run of the worker, whose second has ended after the release. Waits until the Project records that. */
+/** Reports two crashes of the worker after the release, and waits until the Project records them. */
 async function crashWorker(): Promise<void> {
   const latest = async () => (await projects().get(name)).status!.revisions!.at(-1)!;
   const { durationSeconds = 0, time } = await latest();

@@ -97,7 +97,7 @@ export function volumesLostWithCluster(
   });
 }
 
-/** Returns what a restored cluster loses if it removes nodes that do not respond, and one of them still has its data. */
+/** Returns what a restored cluster loses if it removes the nodes that do not respond. */
 export function describeSilentNodes(silent: readonly string[], facts: RecoveryFacts): string {
   const nodes = facts.nodes.filter(({ metadata }) => !silent.includes(metadata.name));
   const volumes = volumesLostWithCluster({ ...facts, nodes }, () => false).map(claimKeyOf);

@@ -1,4 +1,4 @@
-/** A release ends after seconds, so a revision that is good may still crash. It is then no target of a rollback. Pure. */
+/** A release ends after seconds, so a good revision may still crash. It is then no target of a rollback. Pure. */
 import { type Pod, type ProjectRevision, controllerOf } from "@trireme/api";
 import { ownerOf } from "@trireme/compose";
 import { classifyPod, deadlinesAt } from "@trireme/diagnosis";
@@ -9,8 +9,8 @@ export const PROBATION_MS = 900_000;
 export const MAX_CRASHED = 10;
 
 /**
- * Records the crashed services of the current revision, if it is good. `pods` are those of the project. A service leaves
- * the record once it has run for a whole probation, since an outage of its database may have caused the crashes.
+ * Records the crashed services of the current revision, if it is good. `pods` are those of the project. A service
+ * leaves the record once it has run for a whole probation, since an outage of its database may have caused the crashes.
  */
 export function withCrashes(history: readonly ProjectRevision[], pods: readonly Pod[], now: number): ProjectRevision[] {
   const latest = history.at(-1);

@@ -21,7 +21,8 @@ export async function describeConflicts(
     const alert = report?.alerts?.find(({ id }) => id === `conflict/${claim}`);
     const problem = volume ? epochCheckProblem(volume) : alert?.reason;
     if (problem === undefined) return [];
-    return `Volume ${claim} continues from its folder on ${node}, and loses the writes that only other nodes have: ${problem}.`;
+    const choice = `Volume ${claim} continues from its folder on ${node}`;
+    return `${choice}, and loses the writes that only other nodes have: ${problem}.`;
   });
   return lines.length === 0 ? undefined : plainLine(lines.join(" "));
 }

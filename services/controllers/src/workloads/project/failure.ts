@@ -57,7 +57,7 @@ export function stableFallback(failing: Pick<Failing, "project" | "release">): P
   return older?.crashed?.length ? undefined : older;
 }
 
-/** Whether a failed release may also undo the crashed revision. An automatic rollback adds and removes no older service. */
+/** Whether a failed release may also undo the crashed revision. Its rollback cannot undo a change of services. */
 export function mayReturnFurther(
   crashed: Revision,
   target: Revision,
