@@ -1,6 +1,16 @@
 /** Goal: a rollback runs no task and makes no number, and a task runs only if it or a dependency has changed. */
 import { writeFileSync } from "node:fs";
-import { DEPLOYMENTS, type Deployment, JOBS, type Job, PODS, PROJECTS, type Pod, type Project, formatTime } from "@trireme/api";
+import {
+  DEPLOYMENTS,
+  type Deployment,
+  JOBS,
+  type Job,
+  PODS,
+  PROJECTS,
+  type Pod,
+  type Project,
+  formatTime,
+} from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import { afterAll, beforeEach, expect, it } from "vitest";
 import { run, startCluster } from "./cluster.ts";
@@ -88,7 +98,9 @@ async function crashWorker(): Promise<void> {
   for (const { metadata, status } of items.filter((one) => one.metadata.name.startsWith("worker"))) {
     // A start in the future keeps the crash recent, however fast the virtual time passes.
     const state = { running: { startedAt: "2200-01-01T00:00:00Z" } };
-    const body = { status: { containerStatuses: [{ ...status!.containerStatuses![0], restartCount: 2, lastState, state }] } };
+    const body = {
+      status: { containerStatuses: [{ ...status!.containerStatuses![0], restartCount: 2, lastState, state }] },
+    };
     await ignoring("NotFound", pods.patch(metadata.name, { type: "merge", subresource: "status", body }));
   }
   await expect.poll(async () => (await latest()).crashed, { timeout: 30_000 }).toEqual(["worker"]);

@@ -1,4 +1,4 @@
-import { BACKUP_VERIFY, podSpecOf } from "@trireme/api";
+import { BACKUP_VERIFY, type KubeObject, podSpecOf } from "@trireme/api";
 import type { Conversion, ConvertOptions, PublishedPort, WorkloadKind } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
@@ -27,7 +27,14 @@ import { isExternal, needsServerSideApply } from "./stored-files.ts";
 import { withStoredSecrets } from "./stored-secrets.ts";
 import { foldersOf } from "./storage/bind-sources.ts";
 import { convertVolumes, volumeIdentity } from "./storage/volumes.ts";
-import { addWorkload, convertRestart, kindOf, reportSharedPod, warnOfUnfencedWorkers, writesAlone } from "./workload.ts";
+import {
+  addWorkload,
+  convertRestart,
+  kindOf,
+  reportSharedPod,
+  warnOfUnfencedWorkers,
+  writesAlone,
+} from "./workload.ts";
 import { convertStandbys } from "./storage/standbys.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
@@ -81,9 +88,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
 
   const objects = withStoredSecrets(project, context.objects(), options.checksumKey);
   setHostVariables(objects);
-  if (project.root.given("x-trireme.backup.verify")?.boolean() === false)
-    for (const { metadata } of objects.filter(podSpecOf))
-      metadata.annotations = { ...metadata.annotations, [BACKUP_VERIFY]: "false" };
+  if (project.root.given("x-trireme.backup.verify")?.boolean() === false) excludeFromVerification(objects);
   const large = context.isPortable ? objects.filter(needsServerSideApply) : [];
   return {
     name: project.name,
@@ -112,6 +117,11 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
       ...large.map(({ kind, metadata }) => `${kind} ${metadata.name} is large; use kubectl apply --server-side`),
     ],
   };
+}
+
+function excludeFromVerification(objects: readonly KubeObject[]): void {
+  for (const { metadata } of objects.filter(podSpecOf))
+    metadata.annotations = { ...metadata.annotations, [BACKUP_VERIFY]: "false" };
 }
 
 /** Returns the services and volumes of the compose file, including those of inactive profiles. */

@@ -25,7 +25,7 @@ function worker(restartCount: number, lastExit: number, metadata = {}, container
     metadata: { name: "worker", creationTimestamp: at(1), labels: { [NAME_LABEL]: "worker" }, ...metadata },
     spec: { containers: [{ name: "worker" }] },
     status: { conditions: [{ type: "Ready", status: status.ready ? "True" : "False" }], containerStatuses: [status] },
-  } as Pod;
+  } as unknown as Pod;
 }
 
 const crashedAt = (seconds: number, latest: ProjectRevision, ...pods: Pod[]) =>

@@ -220,7 +220,9 @@ describe("max_loss", () => {
   it("warns of a Redis that does not write each change to its volume", () => {
     const warnings = (keys: string, volume = "x-trireme: {max_loss: 2m}") =>
       applied(`queue: {image: redis, volumes: [a:/data], ${keys}}`, [LOCAL], volume).warnings;
-    expect(warnings("")).toEqual([expect.stringMatching(/^max_loss does not limit what queue loses.*--appendonly yes/)]);
+    expect(warnings("")).toEqual([
+      expect.stringMatching(/^max_loss does not limit what queue loses.*--appendonly yes/),
+    ]);
     expect(warnings("command: redis-server --appendonly yes")).toEqual([]);
     expect(warnings("", "")).toEqual([]);
   });
@@ -267,7 +269,7 @@ describe("a worker that would run twice if its node is cut off", () => {
 
   it.each([
     [worker(), "", "worker"],
-    [`${worker()}, bot: {image: app}`, "", "worker and bot"],
+    [`${worker()}, bot: {image: app}`, "", "bot and worker"],
     [SHARING, "x-trireme: {max_loss: 2m}", "worker"],
   ])("is named in the plan for {%s} with {%s}", (services, volume, names) => {
     expect(applied(services, [LOCAL], volume).warnings).toEqual([
