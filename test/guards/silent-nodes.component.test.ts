@@ -56,7 +56,7 @@ it("a move asks before it chooses a standby's folder while the primary is silent
   const body = { status: { data: { check } } };
   await volumes.patch("primary", { type: "merge", subresource: "status", body });
   await expect(run("tri volume move primary --to node1 -p default")).rejects.toThrow(
-    /not confirmed[^]*loses the writes that only other nodes have[^]*no report from primary/,
+    /not confirmed[^]*loses the writes that only other nodes have[^]*no report from [^;]*primary/,
   );
   const { spec, status } = await claims.get("primary");
   expect([spec.replace, status?.data?.progress]).toEqual([undefined, undefined]);
