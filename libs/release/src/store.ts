@@ -21,8 +21,9 @@ import {
   toBase64,
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
-import type { ProjectVersion } from "@trireme/compose";
+import type { ProjectVersion, SavedFile } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
+import { MAX_CRASHED } from "./lifecycle/crashes.ts";
 import { MAX_REVISIONS, type Revision, commitOf, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
 import { MAX_RECORDED_TASKS } from "./tasks.ts";
@@ -143,11 +144,13 @@ export async function decodeVersion(
 /** Returns a version if it is well-formed and stays inside its project, or else the reason. */
 export function checkedVersion(project: string, version: ProjectVersion): ProjectVersion | string {
   try {
-    const { name, objects, inactive, declared = [] } = version;
+    const { name, objects, inactive, declared = [], savedFiles = [] } = version;
     if (name !== project) return "it belongs to another project";
     const lists: unknown[] = [inactive, declared];
     if (!lists.every((list) => Array.isArray(list) && list.every((one) => typeof one === "string")))
       return "it is malformed";
+    if (!savedFiles.every(isSavedFile)) return "it is malformed";
+    if (savedFiles.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} saved files`;
     if (objects.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} objects`;
     if (inactive.length + declared.length > 2 * MAX_OBJECTS) return "it names too many services";
     new NumericMaps().addAll(version);
@@ -158,6 +161,9 @@ export function checkedVersion(project: string, version: ProjectVersion): Projec
     return `it is malformed (${errorFrom(thrown).message})`;
   }
 }
+
+const isSavedFile = ({ checksum, claim, content, mode }: SavedFile): boolean =>
+  [checksum, claim, content].every((text) => typeof text === "string") && Number.isInteger(mode);
 
 /** Throws if an object does not match the schema of its kind. */
 function objectProblem(project: string, object: KubeObject): string | undefined {
@@ -193,12 +199,12 @@ export function historyEntries(
 
 /** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
 function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
-  const { revision, secretName, digest, time, cause, outcome, rollback, completedTasks = [] } = annotated;
+  const { revision, secretName, digest, time, cause, outcome, rollback, completedTasks = [], crashed = [] } = annotated;
   const commit = commitOf(annotated);
   const isWellFormed =
     /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
     /^\d{4}-/.test(formatTime(Date.parse(time))) &&
-    [secretName, digest, cause, ...Object.values(commit), ...completedTasks].every(
+    [secretName, digest, cause, ...Object.values(commit), ...completedTasks, ...crashed].every(
       (text) => typeof text === "string" && text.length <= 253,
     );
   if (!isWellFormed) throw new Error("a field has the wrong type");
@@ -212,6 +218,7 @@ function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
     ...(rollback === true && { rollback }),
     ...(annotated.restored === true && { restored: true }),
     ...(annotated.failedRequests === true && { failedRequests: true }),
+    ...(crashed.length > 0 && { crashed: [...crashed].slice(0, MAX_CRASHED) }),
     ...(completedTasks.length > 0 && { completedTasks: [...completedTasks].slice(0, MAX_RECORDED_TASKS) }),
     ...((outcome === "good" || outcome === "failed" || outcome === "rejected") && { outcome }),
   };

@@ -217,12 +217,22 @@ describe("max_loss", () => {
     expect(() => applied(services, [LOCAL], volume)).toThrow(message);
   });
 
+  it("warns of a Redis that does not write each change to its volume", () => {
+    const warnings = (keys: string, volume = "x-trireme: {max_loss: 2m}") =>
+      applied(`queue: {image: redis, volumes: [a:/data], ${keys}}`, [LOCAL], volume).warnings;
+    expect(warnings("")).toEqual([
+      expect.stringMatching(/^max_loss does not limit what queue loses.*--appendonly yes/),
+    ]);
+    expect(warnings("command: redis-server --appendonly yes")).toEqual([]);
+    expect(warnings("", "")).toEqual([]);
+  });
+
   it("of a project covers each volume that can have it, and warns of the others", () => {
     const project = projectOf(`
 x-trireme: {max_loss: 2m}
 services:
   db: {image: postgres:17, volumes: [rows:/var/lib/postgresql/data], x-trireme: {standbys: 2}}
-  redis: {image: redis, volumes: [queue:/data, /anonymous]}
+  redis: {image: redis, command: --appendonly yes, volumes: [queue:/data, /anonymous]}
   web: {image: app, volumes: [own:/own, waits:/waits, unsaved:/unsaved, disk:/disk, foreign:/foreign]}
 volumes:
   rows: {}
@@ -250,5 +260,31 @@ volumes:
       "max_loss has no effect on the volume disk, which is not of Trireme's class local-path",
       "max_loss has no effect on the volume foreign, which is external",
     ]);
+  });
+});
+
+describe("a worker that would run twice if its node is cut off", () => {
+  const worker = (keys = ""): string => `worker: {image: app, restart: always, ${keys}}`;
+  const SHARING = `${worker("volumes: [a:/a]")}, web: {image: app, ports: [80], volumes: [a:/a]}`;
+
+  it.each([
+    [worker(), "", "worker"],
+    [`${worker()}, bot: {image: app}`, "", "bot and worker"],
+    [SHARING, "x-trireme: {max_loss: 2m}", "worker"],
+  ])("is named in the plan for {%s} with {%s}", (services, volume, names) => {
+    expect(applied(services, [LOCAL], volume).warnings).toEqual([
+      expect.stringMatching(`^${names} may run twice .*trireme.dev/fencing: "true"`),
+    ]);
+  });
+
+  it("is not named if the file has chosen, if its volume waits for the node, or with one node", () => {
+    const conversions = [
+      applied(worker("annotations: {trireme.dev/fencing: 'true'}"), [LOCAL]),
+      applied(worker("annotations: {trireme.dev/fencing: 'false'}"), [LOCAL]),
+      applied(worker("scale: 2"), [LOCAL]),
+      applied(SHARING, [LOCAL]),
+      applied(worker(), [LOCAL], "", { hasOneNode: true }),
+    ];
+    expect(conversions.flatMap(({ warnings }) => warnings)).toEqual([]);
   });
 });
