@@ -11,6 +11,7 @@ it.each<[string, number, Partial<ServedHost>, number]>([
   ["Expired", 91, { certificate }, 1],
   ["Expiring", 77, { certificate, sharedName: "*.test" }, 0],
   ["Invalid", 1, { certificate: { ...certificate, coversHost: false } }, 1],
+  ["Invalid", 1, { certificate: { ...certificate, fromMs: 2 * DAY_MS } }, 1],
   ["Invalid", 1, {}, 0],
   ["Pending", 1, { hasSecret: false, isOrdered: true }, 0],
   ["None", 1, { hasSecret: false }, 0],

@@ -36,6 +36,7 @@ function stateOf({ certificates, now }: Facts, served: ServedHost): Omit<HostCer
     const renewal = cause ? `not renewed: ${cause}` : "renewed automatically";
     const own = isOrdered ? renewal : `from the secret ${secret}, which the cluster does not renew`;
     const source = sharedName === undefined ? own : `from the cluster's certificate for ${sharedName}`;
+    if (now < fromMs) return { state: "Invalid", message: `it is not valid before ${formatTime(fromMs)}, ${source}` };
     if (now > toMs) return { state: "Expired", message: `on ${day}, ${source}` };
     if (toMs - now < Math.min(EXPIRING_MS, (toMs - fromMs) / 6))
       return { state: "Expiring", message: `on ${day}, ${source}` };

@@ -164,5 +164,7 @@ it("a stored certificate takes precedence over the wildcard, and one for other n
   await responds("moved.shop.example.test", 200, ["--cacert", file]);
   await expect(storeCertificate("unrelated.example.test")).rejects.toThrow("certificate for moved.shop.example.test");
   await shows(/other.example.test +Invalid +the secret origin has a certificate for other names/);
+  await expect(storeCertificate("other.example.test")).rejects.toThrow("without moved.shop.example.test");
+  await deploy("moved", { host: "other.example.test", certificate: "ORIGIN" });
   await responds("other.example.test", 200, ["--cacert", await storeCertificate("other.example.test")]);
 });

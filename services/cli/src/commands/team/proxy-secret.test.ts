@@ -21,8 +21,11 @@ it("accepts any value if no Ingress uses it", () => {
   expect(requiredContent([], stored("text"), fromMs)).toBeUndefined();
 });
 
-it("accepts a certificate for the host of one Ingress among several", () => {
-  expect(requiredContent([serving("www.example.com"), serving("example.com")], certificate, fromMs)).toBeUndefined();
+it("rejects a certificate for only some of the names", () => {
+  expect(requiredContent([serving("example.com"), serving("example.com")], certificate, fromMs)).toBeUndefined();
+  expect(requiredContent([serving("example.com"), serving("www.example.com")], certificate, fromMs)).toBe(
+    "an unexpired certificate for example.com, www.example.com, or first deploy the project without www.example.com",
+  );
 });
 
 it("rejects a certificate for other names, an expired one, and one without its key", () => {

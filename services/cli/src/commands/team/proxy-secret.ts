@@ -5,7 +5,7 @@ import { certifiesHost, servingCertificate } from "@trireme/pki";
 
 /**
  * Describes the value that the Ingresses need, or returns undefined if the Secret has such a value. A certificate must
- * cover one of their hosts, and be valid at `now`, in milliseconds.
+ * cover all of their hosts, and be valid at `now`, in milliseconds.
  */
 export function requiredContent(ingresses: readonly Ingress[], secret: Secret, now: number): string | undefined {
   const { data = {} } = secret;
@@ -23,9 +23,11 @@ export function requiredContent(ingresses: readonly Ingress[], secret: Secret, n
   if (now < certificate.fromMs) {
     return `a certificate that is valid now, and this one begins at ${new Date(certificate.fromMs).toISOString()}`;
   }
-  const hosts = entries.flat();
-  if (hosts.length === 0 || hosts.some((host) => certifiesHost(data, host, now))) return undefined;
-  return `an unexpired certificate for ${hosts[0]}`;
+  const hosts = [...new Set(entries.flat())];
+  const lacking = hosts.filter((host) => !certifiesHost(data, host, now));
+  if (lacking.length === 0) return undefined;
+  const partial = `, or first deploy the project without ${lacking.join(", ")}`;
+  return `an unexpired certificate for ${hosts.join(", ")}${lacking.length < hosts.length ? partial : ""}`;
 }
 
 /** Returns the hosts of each `spec.tls` entry of a Secret. An entry without hosts covers those of all rules. */
