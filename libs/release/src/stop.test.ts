@@ -116,18 +116,16 @@ it("restarts the dependents with `restart: true` after their dependencies, and n
   expect(namesOf(withRestartedDependents([workload("db")], all))).toBe("db,web,front");
 });
 
-it("reports each stop and start, and does not wait for a node that is down", async () => {
+it("reports each stop and start, and returns a problem instead of waiting for a node that is down", async () => {
   const lines: string[] = [];
   const report = (line: string) => lines.push(line);
   const metadata = { name: "p", ownerReferences: [{ controller: true }] };
   const status = { conditions: [{ type: "Ready", status: "False", reason: "NodeNotReady" }] };
   const lost = { metadata, spec: { nodeName: "b" }, status } as unknown as Pod;
-  await stopWorkloads(recorder([lost]).client, [workload("db")], { ...options, report });
-  await stopWorkloads(recorder().client, [workload("web")], { ...options, report });
-  await startWorkloads(recorder().client, [workload("web", { isStopped: true }), workload("db")], [], report);
-  expect(lines).toEqual([
-    "db: stopped, but node b is down and has not confirmed the end of its pod",
-    "web: stopped",
-    "web: started",
+  expect(await stopWorkloads(recorder([lost]).client, [workload("db")], { ...options, report })).toMatchObject([
+    { id: "node-down", message: "db may still run: node b is down, and has not confirmed the end of its pod" },
   ]);
+  expect(await stopWorkloads(recorder().client, [workload("web")], { ...options, report })).toEqual([]);
+  await startWorkloads(recorder().client, [workload("web", { isStopped: true }), workload("db")], [], report);
+  expect(lines).toEqual(["web: stopped", "web: started"]);
 });

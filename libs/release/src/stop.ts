@@ -7,6 +7,7 @@ import {
   type KubeObject,
   PODS,
   type Pod,
+  type ProjectProblem,
   type ResourceName,
   controllerOf,
   formatLabelSelector,
@@ -90,8 +91,16 @@ export function withRestartedDependents<T extends Held>(targets: readonly T[], a
     .flat();
 }
 
-/** Stops workloads, each after the pods of its dependents have ended. Throws Timeout. */
-export async function stopWorkloads(api: Api, targets: readonly Held[], options: StopOptions): Promise<void> {
+/**
+ * Stops workloads, each after the pods of its dependents have ended. Returns a problem for each workload that may still
+ * run on a node that is down. Throws Timeout.
+ */
+export async function stopWorkloads(
+  api: Api,
+  targets: readonly Held[],
+  options: StopOptions,
+): Promise<ProjectProblem[]> {
+  const problems: ProjectProblem[] = [];
   for (const group of stopOrder(targets)) {
     const stopping = group.map(async ({ object }) => {
       const { kind, metadata, status } = (await patch(api, object, stopPatch(object))) as CronJob;
@@ -101,11 +110,20 @@ export async function stopWorkloads(api: Api, targets: readonly Held[], options:
       const selector =
         runs.length > 0 ? `job-name in (${runs.join()})` : formatLabelSelector((object as Deployment).spec.selector);
       const [node] = selector === "" ? [] : await waitUntilStopped(api, object, selector, options);
-      const rest = node === undefined ? "" : `, but node ${node} is down and has not confirmed the end of its pod`;
-      options.report?.(`${metadata.name}: ${isFinished(object) ? "has already ended" : `stopped${rest}`}`);
+      if (node !== undefined) problems.push(unconfirmedStop(metadata.name, node));
+      else options.report?.(`${metadata.name}: ${isFinished(object) ? "has already ended" : "stopped"}`);
     });
     await Promise.all(stopping);
   }
+  return problems;
+}
+
+function unconfirmedStop(name: string, node: string): ProjectProblem {
+  return {
+    id: "node-down",
+    message: `${name} may still run: node ${node} is down, and has not confirmed the end of its pod`,
+    fix: `the pod ends when ${node} returns; to be sure before that, power the machine off`,
+  };
 }
 
 /** Returns the nodes that are down and still have a pod of the workload. It does not wait for those. */

@@ -43,6 +43,11 @@ async function areRefused(folder: string, ...scripts: string[]): Promise<void> {
   expect(await serving()).toEqual(expect.arrayContaining(before));
 }
 
+/** Expects that a stop fails, because the machine still has one of its pods. */
+async function stopsUnconfirmed(folder: string, script: string): Promise<void> {
+  expect(await type(folder, script)).toMatchObject({ code: 1, stdout: expect.stringContaining("may still run") });
+}
+
 /** Returns a service that stops first, and has the variable of its name in upper case as `V`. */
 function idle(name: string, constraint: string, more = {}): object {
   return {
@@ -115,8 +120,8 @@ afterAll(async () => {
 }, TIMEOUT.timeout);
 
 it("removes and starts a project whose stateless pod was on the machine", TIMEOUT, async () => {
-  expect(await works("wiki", "tri stop; tri start")).toContain("node server3 is down");
-  await works("wiki", "tri down; tri apply; tri down");
+  await stopsUnconfirmed("wiki", "tri stop");
+  await works("wiki", "tri start; tri down; tri apply; tri down");
 });
 
 it("verifies the other machines, and cleans up", TIMEOUT, async () => {
@@ -173,7 +178,9 @@ it("changes and rolls back the services beside that volume", TIMEOUT, async () =
   expect(await works("notes", "tri exec app env")).toMatch(/^V=1$/m);
   expect(await works("notes", "tri ps")).toMatch(/cache +0\/1 +Unknown \(server3 is down\)/);
   expect(await works("notes", "tri scale app=2")).toContain("Warning");
-  await works("notes", "tri logs; tri stop; tri start site");
+  await works("notes", "tri logs");
+  await stopsUnconfirmed("notes", "tri stop");
+  await works("notes", "tri start site");
   await areRefused("notes", "tri start cache --timeout 30s");
 });
 
@@ -185,7 +192,8 @@ it("backs up and restores the database, and moves the other volume", TIMEOUT, as
 });
 
 it("changes the database after a stop, and starts it again after the machine was removed", TIMEOUT, async () => {
-  await works("shop", "tri stop db -n shop; DB=4 tri apply");
+  await stopsUnconfirmed("shop", "tri stop db -n shop");
+  await works("shop", "DB=4 tri apply");
   expect(await works("shop", "tri exec db printenv V")).toBe("4\n");
   await works("shop", "tri down");
   await works("", "tri delete node server3");

@@ -1,6 +1,6 @@
 /** Stops and starts workloads through libs/release. */
 import type { KubeObject } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+import { ProblemError, TriremeError } from "@trireme/base";
 import { startWorkloads, stopWorkloads } from "@trireme/release";
 import { WORKLOAD_KINDS, type Workload, projectsOf } from "../model/projects.ts";
 import { api } from "./operations.ts";
@@ -19,5 +19,8 @@ export async function stopOrStart(verb: "Stop" | "Start", objects: readonly Kube
   const named = all.filter(({ object }) => objects.some(({ metadata }) => metadata.uid === object.metadata.uid));
   if (named.length < objects.length)
     throw new TriremeError("Conflict", "A service was replaced or removed. Try again.");
-  await (verb === "Stop" ? stopWorkloads(api, named, { sleep }) : startWorkloads(api, named, all));
+  if (verb === "Start") return void (await startWorkloads(api, named, all));
+  const problems = await stopWorkloads(api, named, { sleep });
+  const causes = problems.map(({ message }) => message);
+  if (problems.length > 0) throw new ProblemError("Conflict", problems, causes);
 }

@@ -3,7 +3,7 @@ import type { Deployment } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
 import { parseDuration } from "../../shared/access/duration.ts";
-import { cliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import {
   type Target,
@@ -16,6 +16,7 @@ import {
 import type { Scope } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
+import { locatedProblem } from "../../projects/project/release.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -63,7 +64,11 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
 
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
   using _state = announceOnInterrupt("some services may be stopped, and others not; run `tri stop` or `tri start`");
-  await stopWorkloads(client, wholePods("stop", targets), { sleep, report: printLine, timeoutMs: timeout });
+  const options = { sleep, report: printLine, timeoutMs: timeout };
+  const problems = (await stopWorkloads(client, wholePods("stop", targets), options)).map((one) =>
+    locatedProblem(one, []),
+  );
+  if (problems.length > 0) throw new CliError(problems, { outcome: "all other pods have stopped, and none restarts" });
 }
 
 /** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
