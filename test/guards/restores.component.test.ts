@@ -129,6 +129,19 @@ it("Ctrl-C cancels a rollback with data that has changed nothing", async () => {
   await client.resource(PROJECTRESTORES, "shop").delete(restore!.metadata.name);
 });
 
+it("a restore and a rollback refuse a backup with a deleted volume, unless they are forced", async () => {
+  const backups = client.resource<ProjectBackup>(PROJECTBACKUPS, "shop");
+  const record = (saved: object[] | null) =>
+    backups.patch("first", { type: "merge", subresource: "status", body: { status: { volumes: saved } } });
+  await record(["db", "uploads", "mail"].map((name) => ({ name, snapshot: `${name}1` })));
+  onTestFinished(async () => void (await record(null)));
+  for (const command of ["tri backup restore -n shop", "tri rollback --to-revision 1 --data"]) {
+    await expect(run(`${command} --yes`)).rejects.toThrow(/would leave out mail[^]*--force/);
+    await expect(run(`${command} --force`)).rejects.toThrow(/volume mail is in the backup[^]*not confirmed/);
+  }
+  expect(await restores()).toEqual([]);
+});
+
 it("a recovery refuses a ready node, and shows what is lost", async () => {
   expect(await recover({ node: "node1" })).toMatchObject({
     reason: "Refused",

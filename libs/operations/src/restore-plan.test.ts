@@ -48,6 +48,7 @@ it("says what is lost, and permits a mix of instants only with a warning", () =>
   const claims = CLAIMS.slice(0, 2);
   expect(planRestore(claims, [backup(3)], {}, 8 * HOUR)).toEqual({
     folders: [],
+    omitted: [],
     spec: { backup: "b3", volumes: ["db", "up"] },
     consequence: expect.stringMatching(
       /db, up with backup b3, which is 5h old. Everything written since 1970-01-01T03/,
@@ -77,6 +78,7 @@ it("returns a revision to the backup before its successor, even if that lacks a 
   expect(planRestore([claim("db", 1), claim("up", 3, 1)], backups, { backup: id }, 8 * HOUR)).toMatchObject({
     spec: { backup: "up3", volumes: ["up"] },
     warnings: [expect.stringContaining("the data of db stays")],
+    omitted: [],
   });
 });
 
@@ -84,4 +86,6 @@ it("names the volumes of the backup that no longer exist", () => {
   const warningsOf = (wanted: object) => planRestore([claim("up", 3)], [backup(3)], wanted, 8 * HOUR).warnings;
   expect(warningsOf({})).toEqual([expect.stringContaining("volume db is in the backup, but is not restored")]);
   expect(warningsOf({ backup: "b3", volumes: ["up"] })).toEqual([]);
+  for (const id of ["b3", "up3"])
+    expect(planRestore([claim("up", 3)], [backup(3)], { backup: id }, 8 * HOUR).omitted).toEqual(["db"]);
 });

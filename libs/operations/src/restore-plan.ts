@@ -94,6 +94,8 @@ export interface RestorePlan {
   readonly consequence: string;
   /** Each starts with `warning: `. */
   readonly warnings: readonly string[];
+  /** The volumes that the backup has, and that the restore leaves out although all are wanted. */
+  readonly omitted: readonly string[];
   /** The paths of the mounted folders that it replaces. */
   readonly folders: readonly string[];
 }
@@ -116,16 +118,23 @@ export function planRestore(
   const loss = `Everything written since ${isKnown ? formatTime(oldest) : "then"} is lost`;
   const mix = describeMix(claims, set);
   const volumes = set.volumes.map(({ claim }) => nameOf(claim));
-  const saved = backups.find(({ metadata }) => metadata.name === set.id)?.status?.volumes ?? [];
-  const omitted = (wanted.volumes?.length ? [] : saved)
-    .filter(({ name, snapshot }) => snapshot && !claims.some((claim) => nameOf(claim) === name))
-    .map(({ name }) => `volume ${name} is in the backup, but is not restored, because it no longer exists`);
+  const omitted = wanted.volumes?.length ? [] : savedVolumes(backups, set).filter((name) => !volumes.includes(name));
+  const omissions = omitted.map((name) => `volume ${name} is in the backup, but is not restored`);
   return {
     spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
     consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day.`,
-    warnings: [...mix, ...omitted].map((text) => `warning: ${text}`),
+    warnings: [...mix, ...omissions].map((text) => `warning: ${text}`),
+    omitted,
     folders: set.volumes.flatMap(({ claim }) => folderOf(claim) ?? []),
   };
+}
+
+/** Returns the names of the volumes in the backup that a set belongs to. Its ID may be that of one snapshot. */
+function savedVolumes(backups: readonly ProjectBackup[], { id }: SnapshotSet): string[] {
+  const found = backups.find(
+    ({ metadata, status }) => metadata.name === id || status?.volumes?.some((one) => id && one.snapshot === id),
+  );
+  return (found?.status?.volumes ?? []).flatMap(({ name, snapshot }) => (snapshot ? name : []));
 }
 
 /**

@@ -28,18 +28,26 @@ export type RestoreFailure =
   | "SwitchFailed"
   | "VolumeFailed";
 
-/** Changes nothing. Throws if there is no such backup. */
+/** Changes nothing. Throws if there is no such backup, or if one of its volumes would be left out without `force`. */
 export async function readRestorePlan(
   client: Api,
   namespace: string,
   wanted: Pick<ProjectRestoreSpec, "backup" | "volumes">,
+  force = false,
 ): Promise<RestorePlan> {
   const claims = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const backups = await client.resource<ProjectBackup>(PROJECTBACKUPS, namespace).list();
   const plan = planRestore(claims.items, backups.items, wanted, Date.now());
-  if (plan.spec.volumes.length > 0) return plan;
-  throw problemError("no-backup", `${namespace} has no backup${wanted.backup ? ` "${wanted.backup}"` : ""}`, {
-    fix: `see \`tri backup list -p ${namespace}\`, or select a project with -p`,
+  if (plan.spec.volumes.length === 0) {
+    throw problemError("no-backup", `${namespace} has no backup${wanted.backup ? ` "${wanted.backup}"` : ""}`, {
+      fix: `see \`tri backup list -p ${namespace}\`, or select a project with -p`,
+    });
+  }
+  if (force || plan.omitted.length === 0) return plan;
+  const names = plan.omitted.join(", ");
+  throw problemError("conflict", `the restore would leave out ${names}: the volume or its snapshot was deleted`, {
+    place: `project ${namespace}`,
+    fix: "deploy a compose file that has the volume, and run this command again; --force restores only the others",
   });
 }
 

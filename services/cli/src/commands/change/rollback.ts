@@ -111,7 +111,7 @@ async function rollBackProject(
   }
   if (toRevision === 0) reportSkipped(history, found, options);
   const request = rollbackRequest(deployed, found.revision);
-  const data = options.data ? await planData(access, name, history, found.revision) : undefined;
+  const data = options.data ? await planData(access, name, history, found.revision, options) : undefined;
   const restore = data && { name: requestName("rollback"), spec: data.spec };
   const spec = { ...request.spec, ...(restore && { restore, cause: `${request.spec.cause} with data` }) };
   const desired = { manifests: [], request: { ...request, spec, problems: [] } };
@@ -152,7 +152,13 @@ function rejectRepetition(name: string, { project, revisions }: Deployed, toRevi
     throw cliError("conflict", `the last release of ${name} was itself a return to an earlier version`, { fix });
 }
 
-async function planData({ client }: Access, name: string, history: readonly Revision[], revision: number) {
+async function planData(
+  { client }: Access,
+  name: string,
+  history: readonly Revision[],
+  revision: number,
+  { dryRun, force }: RollbackOptions,
+) {
   const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, name).list();
   const backup = backupOfRevision(history, items, revision);
   if (backup === undefined) {
@@ -160,7 +166,7 @@ async function planData({ client }: Access, name: string, history: readonly Revi
       fix: `select another with --to-revision, or restore any backup with \`tri backup restore ID -p ${name}\``,
     });
   }
-  const plan = await readRestorePlan(client, name, { backup });
+  const plan = await readRestorePlan(client, name, { backup }, force ?? dryRun);
   return { ...plan, consequence: `${name} returns to revision ${revision}. ${plan.consequence}` };
 }
 

@@ -18,12 +18,13 @@ export function restoreProjectCommand(): Command {
     .description("restore all volumes of a project from one backup")
     .argument("[id]", "a backup, or one of its snapshots (default: the newest)")
     .option("-y, --yes", "do not prompt for confirmation")
+    .option("--force", "restore the other volumes if one of the backup was deleted")
     .addHelpText("after", HELP);
   return withScope(command).action((backup: string | undefined) => {
-    const options = command.optsWithGlobals<ScopeOptions & { yes?: boolean }>();
+    const options = command.optsWithGlobals<ScopeOptions & { yes?: boolean; force?: boolean }>();
     return withClient(options, async (access) => {
       const namespace = selectedNamespace(access, options);
-      const plan = await readRestorePlan(access.client, namespace, backup ? { backup } : {});
+      const plan = await readRestorePlan(access.client, namespace, backup ? { backup } : {}, options.force);
       await confirmRestore(plan, options.yes);
       await restoreProject(access.client, namespace, plan.spec, printLine, interruptible);
     });
