@@ -123,7 +123,8 @@ it("passes all checks after a crashed run, and spares a user's project", { timeo
   const passed = ["paths", "MTU", "Service", "ports 80 and 443", "network of each node", "pull", "backup", "restore"];
   for (const check of [...passed, "without server.", "return of server.", "clean-up"])
     expect(output).toMatch(new RegExp(`^ok +${check}  `, "m"));
-  expect(code).toBe(0);
+  expect(output.match(/^skip +\w+ \w+/gm)).toEqual([expect.stringContaining("internal ports")]);
+  expect(code).toBe(7);
   expect(await shop()).toEqual(before);
   expect(await namespaces()).not.toContain("trireme-verify");
 });

@@ -1,7 +1,7 @@
 /** Packets between the project's pods: small ones, full-size ones, and requests to its Service. */
 import { type Pod, VXLAN_PORT, WIREGUARD_PORT } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
-import { type CheckResult, fail, ok, skip } from "../../shared/doctor/result.ts";
+import { type CheckResult, fail, ok, skip, waive } from "../../shared/doctor/result.ts";
 import type { Cluster } from "./cluster.ts";
 import { PROJECT, WEB, runIn } from "./project.ts";
 
@@ -87,7 +87,7 @@ async function measure(cluster: Cluster, pod: Pod, pods: readonly Pod[]): Promis
 
 /** Returns the results for the paths and for their MTU. Pure. */
 export function judgePaths(paths: readonly Path[], encryption: keyof typeof TUNNELS): CheckResult[] {
-  if (paths.length === 0) return ["paths", "MTU"].map((check) => skip(check, "the cluster has only one ready node"));
+  if (paths.length === 0) return ["paths", "MTU"].map((check) => waive(check, "the cluster has only one ready node"));
   const { name, overhead, port } = TUNNELS[encryption];
   const broken = paths.filter(({ largest }) => largest === 0);
   const narrow = paths.filter(({ largest, mtu }) => largest > 0 && largest < mtu);

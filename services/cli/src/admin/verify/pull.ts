@@ -3,7 +3,7 @@ import { PODS, type Pod, parseIpv4 } from "@trireme/api";
 import { pollUntil } from "@trireme/base";
 import { registryOf } from "@trireme/contracts";
 import { hasPublicAddress } from "../../shared/addresses/encryption.ts";
-import { type CheckResult, fail, ok, skip } from "../../shared/doctor/result.ts";
+import { type CheckResult, fail, ok, skip, waive } from "../../shared/doctor/result.ts";
 import { type Cluster, readyNodes } from "./cluster.ts";
 import { CONTAINER, ON_ANY_NODE, PROJECT, stateOf } from "./project.ts";
 
@@ -19,7 +19,7 @@ export function isInside(image: string): boolean {
 
 export async function checkPull(cluster: Cluster, image: string, isOffline: boolean): Promise<CheckResult[]> {
   if (isOffline && !isInside(image))
-    return [skip(CHECK, `offline, so ${registryOf(image)} was not contacted; --image may name a private IP address`)];
+    return [waive(CHECK, `offline, so ${registryOf(image)} was not contacted; --image may name a private IP address`)];
   const pods = await Promise.all(readyNodes(cluster).map((node, index) => pullOn(cluster, node, image, index)));
   const failed = pods.filter((pod) => !imageIdOf(pod));
   if (failed.length > 0) {

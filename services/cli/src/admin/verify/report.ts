@@ -1,6 +1,7 @@
 /** The file for a bug report. It has only the facts that are selected here, and no object or log. Pure. */
 import { VERSION } from "@trireme/base";
-import { type CheckResult, formatResult } from "../../shared/doctor/result.ts";
+import { type CheckResult, formatResult, hasFailure } from "../../shared/doctor/result.ts";
+import { EXIT, type ExitCode } from "../../shared/errors/exit-codes.ts";
 import { formatTable } from "../../shared/table.ts";
 import type { Cluster } from "./cluster.ts";
 
@@ -11,6 +12,12 @@ const REMOVED = "[removed]";
 export function summaryOf(results: readonly CheckResult[]): string {
   const count = (level: CheckResult["level"]): number => results.filter((one) => one.level === level).length;
   return `${count("ok")} ok, ${count("fail")} failed, ${count("warn")} with a warning, ${count("skip")} not checked`;
+}
+
+/** Returns 0 only if each check that was not waived has run, and none has failed. */
+export function exitCodeOf(results: readonly CheckResult[]): ExitCode {
+  if (hasFailure(results)) return EXIT.failed;
+  return results.some(({ isWaived, level }) => level === "skip" && !isWaived) ? EXIT.incomplete : EXIT.ok;
 }
 
 /** `secrets` are the values that the error of a program might quote. */

@@ -2,13 +2,13 @@ import type { Node, PersistentVolume, Pod } from "@trireme/api";
 import { LOCAL_PATH_PROVISIONER, MAX_LOSS } from "@trireme/contracts";
 import type { LossFacts } from "@trireme/diagnosis";
 import { describe, expect, it } from "vitest";
-import { type CheckResult, fail } from "../../shared/doctor/result.ts";
+import { type CheckResult, fail, ok, skip } from "../../shared/doctor/result.ts";
 import type { VerifiedMachine } from "./cluster.ts";
 import { candidatesOf } from "./outage.ts";
 import { judgePaths } from "./paths.ts";
 import { ingressFailure, judgeScans } from "./ports.ts";
 import { isInside } from "./pull.ts";
-import { formatReport } from "./report.ts";
+import { exitCodeOf, formatReport } from "./report.ts";
 
 const levels = (results: readonly CheckResult[]): string[] => results.map(({ check, level }) => `${level} ${check}`);
 
@@ -103,6 +103,15 @@ describe("the machine to take out", () => {
     const claims = [{ metadata: { name: "uploads" }, spec: { volumeName: "pv" } }];
     expect(candidates(three, { claims, volumes: [volume] }).at(-1)).toMatch(/^b has a volume of blog with max_loss/);
   });
+});
+
+it("exits with 7 if the backup or the ports were not checked", () => {
+  const passed = [ok("machines", ""), ...judgePaths([], "none")];
+  const ports = judgeScans([{ open: [6443], machine: machine("a") }], false);
+  expect(exitCodeOf(passed)).toBe(0);
+  expect(exitCodeOf([...passed, ...ports])).toBe(7);
+  expect(exitCodeOf([...passed, skip("backup and restore", "")])).toBe(7);
+  expect(exitCodeOf([...ports, fail("pull", "", "")])).toBe(1);
 });
 
 it("writes a report without the secrets that errors quote", () => {

@@ -6,7 +6,7 @@ import { readVerdict } from "../../shared/access/verdict.ts";
 import { checkNetworks } from "../../shared/doctor/cluster.ts";
 import { checkControlPlane } from "../../shared/doctor/control-plane.ts";
 import { checkMachines } from "../../shared/doctor/monitor.ts";
-import { type CheckResult, fail, hasFailure, ok, skip } from "../../shared/doctor/result.ts";
+import { type CheckResult, fail, hasFailure, ok, skip, waive } from "../../shared/doctor/result.ts";
 import { CATALOGUE } from "../../shared/errors/catalogue.ts";
 import { problemsOf } from "../../shared/errors/classify.ts";
 import { cliError } from "../../shared/errors/problem.ts";
@@ -116,7 +116,7 @@ export class Verification {
   private async checkOutage(cluster: Cluster, pods: readonly Pod[]): Promise<CheckResult[]> {
     const { confirm, machine: wanted, signal } = this.options;
     const local = localClusterOf(cluster);
-    if (confirm === undefined) return [skip(OUTAGE, "declined with --no-outage")];
+    if (confirm === undefined) return [waive(OUTAGE, "declined with --no-outage")];
     if (hasFailure(this.results)) return [skip(OUTAGE, "refused, because a check has failed")];
     if (local !== undefined && !canCut(local))
       return [skip(OUTAGE, "a local cluster needs root and the driver native")];

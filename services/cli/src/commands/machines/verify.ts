@@ -2,13 +2,13 @@ import { writeFileSync } from "node:fs";
 import { Command, Option } from "commander";
 import { withSsh } from "../../admin/cluster/ssh.ts";
 import { PROJECT } from "../../admin/verify/project.ts";
-import { summaryOf } from "../../admin/verify/report.ts";
+import { exitCodeOf, summaryOf } from "../../admin/verify/report.ts";
 import { Verification } from "../../admin/verify/verify.ts";
 import { printLine, printNote, printable } from "../../kubectl/objects/output.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { isOffline } from "../../lab/local/choose-plan.ts";
 import type { Access } from "../../shared/access/access.ts";
-import { formatResult, hasFailure } from "../../shared/doctor/result.ts";
+import { formatResult } from "../../shared/doctor/result.ts";
 import { withPlace } from "../../shared/errors/classify.ts";
 import { EXIT } from "../../shared/errors/exit-codes.ts";
 import { SIGNALS, surviveLostOutput } from "../../shared/interrupt.ts";
@@ -21,7 +21,8 @@ Deploys the project ${PROJECT}, and checks the paths between all nodes, their MT
 this computer sees them, a pull, a backup and its restore. After asking, it cuts one machine off for
 a short time; that needs ssh. It removes its project, also after Ctrl-C.
 
-The exit code is 1 if a check fails. A line that starts with "skip" was not checked.`;
+The exit code is 1 if a check fails. A line that starts with "skip" was not checked, and the exit
+code is then 7, unless --no-outage or --offline has declined that check.`;
 
 interface Options extends AccessOptions {
   readonly image: string;
@@ -78,5 +79,5 @@ async function verify(access: Access, options: Options): Promise<void> {
   printLine(`\n${summaryOf(verification.results)}`);
   await withPlace(file, () => writeFileSync(file, verification.report(started)));
   printLine(`The report is in ${file}. It has the names and addresses of the machines, and no secrets.`);
-  if (hasFailure(verification.results) || interruption.signal.aborted) process.exitCode = EXIT.failed;
+  process.exitCode = interruption.signal.aborted ? EXIT.failed : exitCodeOf(verification.results);
 }

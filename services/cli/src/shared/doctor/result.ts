@@ -10,6 +10,8 @@ export interface CheckResult {
   readonly remedy?: string | undefined;
   /** The fix as a line for a root shell. */
   readonly command?: string | undefined;
+  /** Whether a skipped check was declined, or has nothing to check in this cluster. */
+  readonly isWaived?: boolean;
 }
 
 export function ok(check: string, message: string): CheckResult {
@@ -19,6 +21,11 @@ export function ok(check: string, message: string): CheckResult {
 /** Returns the result of a check that did not run. */
 export function skip(check: string, reason: string): CheckResult {
   return { level: "skip", check, message: reason };
+}
+
+/** Like {@link skip}, for a check that was declined or does not apply. */
+export function waive(check: string, reason: string): CheckResult {
+  return { ...skip(check, reason), isWaived: true };
 }
 
 export function fail(check: string, message: string, remedy: string, command?: string): CheckResult {

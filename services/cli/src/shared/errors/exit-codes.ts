@@ -7,6 +7,7 @@ export const EXIT = {
   unreachable: 4,
   addressChanged: 5,
   serverRemoved: 6,
+  incomplete: 7,
   brokenPipe: 141,
 } as const;
 
@@ -20,5 +21,6 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   4: "no server of the cluster is reachable",
   5: "the address of this machine has changed",
   6: "this server was removed from its cluster, or has lost its store",
+  7: "no check of `cluster verify` has failed, but one could not run",
   141: "the reader of the output closed the pipe",
 };
