@@ -37,7 +37,7 @@ async function task(): Promise<string | undefined> {
 it("leaves the task out, also when the old file follows, and never returns to the rejected version", async () => {
   await up(1);
   await up(2);
-  const output = await run("tri rollback");
+  const output = await run("tri rollback --yes");
   expect(output).toContain("revision 1 is running; tasks left out: migrate");
   expect(output).toContain("the task migrate of revision 2 may have changed the data");
   expect(output).not.toContain("runs again");
@@ -47,6 +47,17 @@ it("leaves the task out, also when the old file follows, and never returns to th
   expect(await run("tri rollback --to-revision 2 --dry-run")).toMatch(/would roll back[^]*has rejected revision 2/);
   await expect(up(3, { web: "bad" })).rejects.toThrow("rolled back to revision 1");
   expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good, 3 failed, 1 good"]);
+});
+
+it("needs a confirmation to run old code on the data of a newer task, and only for that", async () => {
+  await up(1);
+  await up(2);
+  await up(2, { web: "other" });
+  await run("tri rollback");
+  await expect(run("tri rollback")).rejects.toThrow(/not confirmed[^]*task migrate of revision 2[^]*--data[^]*--yes/);
+  expect(await history()).toBe("1 good, 2 good, 3 rejected, 2 good");
+  await run("tri rollback --yes");
+  await run("tri rollback --to-revision 2");
 });
 
 async function failRequestsOfSecond(): Promise<void> {
@@ -74,7 +85,7 @@ it("runs the tasks of a new version that a patch writes over a rollback", async 
   await up(1);
   await up(2);
   const { source } = (await projects().get(name)).spec;
-  await run("tri rollback");
+  await run("tri rollback --yes");
   await projects().patch(name, { type: "merge", body: { spec: { source } } });
   await expect.poll(history).toBe("1 good, 2 rejected, 1 good, 3 good");
   expect(await task()).toBeDefined();

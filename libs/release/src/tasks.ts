@@ -98,6 +98,21 @@ export function inheritedTasks(
   return [...bases].flatMap((base) => unchangedTasks(base, version, members));
 }
 
+/**
+ * Says why the revision `target` may fail on the data of the current one: a task has completed that `target` lacks, or
+ * has in another version. The check of a site need not show that. Returns undefined if there is no such task.
+ */
+export function migrationRisk(history: readonly Revision[], target: number): string | undefined {
+  const current = history.at(-1);
+  const version = history.findLast(({ revision }) => revision === target)?.version;
+  if (current === undefined || version === undefined || current.revision <= target) return undefined;
+  const unchanged = unchangedTasks(current, version, []);
+  const tasks = (current.completedTasks ?? []).filter((name) => !unchanged.includes(name));
+  if (tasks.length === 0) return undefined;
+  const cause = `The task ${tasks.join(", ")} of revision ${current.revision} may have migrated the data`;
+  return `${cause}, and revision ${target} may fail on it although it passes its check.`;
+}
+
 function unchangedTasks(base: Revision | undefined, version: ProjectVersion, members: readonly KubeObject[]): string[] {
   if (base?.completedTasks === undefined) return [];
   const specIn = ({ objects }: ProjectVersion, name: string) =>

@@ -90,7 +90,7 @@ it.concurrent.each([
   await deploy(FIRST);
   await eventually("the site serves", () => page("/order"));
   await unnoticed(() => deploy(COMPATIBLE));
-  await unnoticed(() => type("rollback"));
+  await unnoticed(() => type("rollback --yes"));
   const { message, revisions } = JSON.parse(await type(`get project ${name} -o json`)).status;
   expect(message).toBe("revision 1 is running; tasks left out: migrate");
   expect(revisions.map((one: object) => "backup" in one)).toEqual([false, true, false]);
@@ -102,7 +102,7 @@ it.concurrent.each([
   await deploy(INCOMPATIBLE);
   // Alembic prints nothing without a logger.
   if (name === "knex") expect(await type("logs migrate --since 1h")).toMatch(/Batch 1[^]*Batch 2[^]*Batch 3/);
-  const refusal = await unnoticed(() => type("rollback").catch(String));
+  const refusal = await unnoticed(() => type("rollback --yes").catch(String));
   expect(refusal).toMatch(/HTTP 500[^]*the rollback to revision 1 has failed/);
   expect(await page("/order")).toBe(INCOMPATIBLE.name);
   await type(`${/`tri (rollback --data .*)`/.exec(refusal)![1]} --yes`);

@@ -18,6 +18,7 @@ import {
   describeCommit,
   hasReturned,
   isClaim,
+  migrationRisk,
   previousRevision,
   rollbackRequest,
   unrestored,
@@ -29,7 +30,7 @@ import { readSource } from "../../projects/project/source.ts";
 import { formatTable } from "../../shared/table.ts";
 import { withClient } from "../options/access-options.ts";
 import { collect, count } from "../options/cluster-option.ts";
-import { confirmRestore } from "../options/confirm.ts";
+import { confirmRestore, confirmUnless } from "../options/confirm.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
@@ -45,7 +46,8 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
 
 const HELP = `
 A project returns to the services, variables, secrets, configs and images of one of its last 10
-releases. No task runs again. Without --data, volumes and bind mounts keep their content.
+releases. No task runs again. Without --data, volumes and bind mounts keep their content,
+and the command asks first if a newer task may have migrated it.
 The revision that you leave is rejected, so a second rollback goes further back.
 
 Examples:
@@ -61,7 +63,7 @@ export function rollbackCommand(): Command {
     .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect)
     .option("--to-revision <n>", "revision to return to", count(0))
     .option("--data", "also return the volumes to the last backup of that revision")
-    .option("-y, --yes", "with --data, do not prompt for confirmation")
+    .option("-y, --yes", "do not prompt for confirmation: with --data, or after a migration")
     .option("--history", "only list the revisions")
     .option("--dry-run", "only show the changes")
     .option(
@@ -118,7 +120,9 @@ async function rollBackProject(
   const progress = createProgress();
   const { dryRun, timeout } = options;
   if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
+  const risk = migrationRisk(history, found.revision);
   if (data) await confirmRestore(data, options.yes || dryRun);
+  else if (risk) await confirmUnless(options.yes || dryRun)(plainLine(`${risk} --data also returns the data.`));
   printLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}`);
   if (found.commit) printLine(plainLine(`commit: ${describeCommit(found)}`));
   if (found.outcome === "rejected")

@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
+import { migrationRisk, planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
 import { api } from "../../api/operations.ts";
 import { release } from "../../api/release.ts";
 import { Confirm } from "../../components/action.tsx";
@@ -17,6 +17,7 @@ export function Rollback({ name, revision, onClose }: { name: string; revision: 
     staleTime: Infinity,
     gcTime: 0,
   });
+  const risk = plan && migrationRisk(plan.deployed.revisions, revision);
   return (
     <Confirm
       wide
@@ -27,6 +28,7 @@ export function Rollback({ name, revision, onClose }: { name: string; revision: 
       run={() => release(plan!, prepare).then(() => `${name} is returning to revision ${revision}.`)}
       onClose={onClose}
     >
+      {risk && <p>{printable(risk)}</p>}
       {plan && <p>After the rollback, {printable(unrestored(plan.version))}.</p>}
       {plan ? <Review plan={plan} /> : error ? <Problems error={error} /> : <Loading />}
     </Confirm>
