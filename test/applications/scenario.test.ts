@@ -108,7 +108,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
 
   it("rolls back", async () => {
     await site.writeCompose();
-    await site.tri.ok("tri rollback");
+    await site.tri.ok("tri rollback --yes");
     expect(await site.tri.ok("tri plan")).toContain("No changes");
     await visitor.verify();
   });
