@@ -153,7 +153,8 @@ it("fails with the cause while the tunnel between two machines is blocked", asyn
 });
 
 it("verifies the cluster, and takes the context's first server out through ssh", async () => {
-  const output = await ok("tri cluster verify --offline --machine a --yes");
+  const output = await ok("tri cluster verify --offline --machine a --yes || echo exit $?");
+  expect(output).toMatch(/^skip +backup and restore [^]*^exit 7$/m);
   expect(output).toMatch(/^warn +API port/m);
   for (const check of ["internal ports", "MTU", "ports 80 and 443", "without a", "return of a", "clean-up"])
     expect(output).toMatch(new RegExp(`^ok +${check}  `, "m"));
