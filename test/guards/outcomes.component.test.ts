@@ -1,7 +1,16 @@
 /** Goal: a command exits with 0 only if it has done its job, and refuses before it changes anything. */
-import { writeFileSync } from "node:fs";
-import { DEPLOYMENTS, type Deployment, PODS, type Pod } from "@trireme/api";
-import { afterAll, beforeEach, expect, it } from "vitest";
+import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  DEPLOYMENTS,
+  type Deployment,
+  type KubeObject,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  type Pod,
+} from "@trireme/api";
+import { LOCAL_PATH_ROOT } from "@trireme/contracts";
+import { afterAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();
@@ -13,9 +22,9 @@ beforeEach(() => enter((name = `shop${++count}`)));
 
 const pods = () => client.resource<Pod>(PODS, name);
 
-function up(services: object): Promise<string> {
+function up(services: object, flags = ""): Promise<string> {
   writeFileSync("compose.yaml", JSON.stringify({ services }));
-  return run("tri apply");
+  return run(`tri apply ${flags}`.trim());
 }
 
 async function replicasOf(service: string): Promise<number | undefined> {
@@ -36,4 +45,49 @@ it("stop fails while a pod may still run on a lost node, and stops the other ser
   await loseNodeOf("worker");
   await expect(run("tri stop")).rejects.toThrow(/db: stopped[^]*worker may still run: node node1 is down/);
   expect([await replicasOf("db"), await replicasOf("worker")]).toEqual([0, 0]);
+});
+
+/** Until the test ends, the commands run on another machine than the node. */
+async function leaveNode(): Promise<void> {
+  const nodes = client.resource<KubeObject>(NODES);
+  const setRoot = (root: unknown) =>
+    nodes.patch("node1", { type: "merge", body: { metadata: { annotations: { [LOCAL_PATH_ROOT]: root } } } });
+  const root = (await nodes.get("node1")).metadata.annotations![LOCAL_PATH_ROOT];
+  await setRoot(null);
+  onTestFinished(async () => void (await setRoot(root)));
+}
+
+it("up fails if a copied folder has changed, unless the file says that the cluster's files count", async () => {
+  await leaveNode();
+  const web = (image: string, keys = {}) => ({ web: { image, volumes: ["./src:/app"], ...keys } });
+  // No agent runs that could make the first copy.
+  await up(web("v1"));
+  expect((await client.resource(PERSISTENTVOLUMECLAIMS, name).list()).items).toHaveLength(1);
+  mkdirSync("src/.git", { recursive: true });
+  writeFileSync("src/index.php", "1");
+  await up(web("v1"));
+
+  utimesSync("src/index.php", 0, 0);
+  writeFileSync("src/.git/index", "of another checkout");
+  await up(web("v2"));
+
+  writeFileSync("src/index.php", "2");
+  const refusal = /src has changed[^]*tri volume import web-app[^]*keep_files/;
+  await expect(up(web("v3"))).rejects.toThrow(refusal);
+  await expect(run("tri plan")).rejects.toThrow(refusal);
+  expect((await pods().list()).items.map(({ spec }) => spec.containers[0]!.image)).not.toContain("v3");
+  expect(await up(web("v3"), "--no-import")).toContain("warning: ./src has changed");
+  expect(await up(web("v4", { "x-trireme": { keep_files: true } }))).not.toContain("has changed");
+});
+
+it("up fails on another machine if its configuration differs from the mounted one", async () => {
+  const web = { image: "web", volumes: ["./conf:/etc/web:ro"] };
+  mkdirSync("conf");
+  writeFileSync("conf/a.conf", "1");
+  await up({ web });
+  await leaveNode();
+  await up({ web });
+  writeFileSync("conf/a.conf", "2");
+  await expect(up({ web })).rejects.toThrow(/conf differs from the folder[^]*--switch-volumes web/);
+  await up({ web: { ...web, "x-trireme": { keep_files: true } } });
 });

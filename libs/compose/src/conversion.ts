@@ -125,6 +125,10 @@ export interface ProjectVolume {
   readonly isReadOnly?: boolean | undefined;
   /** Set if the claim is a folder of a node, which must not be filled. A new one needs its PersistentVolume. */
   readonly folder?: NodeFolder & { readonly isNew: boolean };
+  /** Set if that folder is on another machine, and has other configuration than the caller's. A sentence. */
+  readonly difference?: string;
+  /** Whether a service that mounts it has `x-trireme.keep_files`, so that local changes need not reach it. */
+  readonly keepsFiles?: boolean;
   /** Set if the claim is an NFS export, which must not be filled either. It is derived from the file alone. */
   readonly nfs?: PersistentVolume;
   readonly place: Place;

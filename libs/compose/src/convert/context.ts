@@ -78,6 +78,7 @@ export interface Claim {
   /** Whether `folder` is the volume of another project, and known from other objects than the claim. */
   readonly isLent?: boolean | undefined;
   readonly nfs?: NfsExport | undefined;
+  readonly difference?: string | undefined;
   /** Of the local files, to detect an edit. */
   readonly checksum?: string | undefined;
   readonly annotations?: Readonly<Record<string, string>>;

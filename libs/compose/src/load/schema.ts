@@ -222,6 +222,7 @@ export const SERVICE = object({
     redirect_from: honoured("host names that redirect to its first host", words),
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     copy_files: honoured("read-only files are copies, which a rollback restores"),
+    keep_files: honoured("the cluster's version of its mounted folders counts, even if the local one has changed"),
     site_check: honoured("the host, the path and the status that show that its site answers"),
     ready_port: honoured("the port that shows readiness"),
     backup: honoured("commands around each backup, and for its verification", object(all("before after check", words))),

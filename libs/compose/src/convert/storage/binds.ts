@@ -183,17 +183,16 @@ class BindMount {
     // A copy of a file or of configuration has another layout, so the output of `convert` must not find this claim.
     const names = bind.isFile || !holdsData ? request.names.map((name) => dnsLabel(`${name}-host`)) : request.names;
     const isReadOnly = isLocal ? this.isReadOnly : undefined;
-    const claim = claimFor(context, { ...request, names, folder, holdsData, isReadOnly, checksum: sum });
+    const subject = bind.isFile ? "file" : "folder";
+    const differs = !isLocal && sum !== undefined && bind.info !== undefined && sum !== localSum();
+    const problem = `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine`;
+    const difference = differs ? problem : undefined;
+    const claim = claimFor(context, { ...request, names, folder, holdsData, isReadOnly, checksum: sum, difference });
     if (claim.folder === undefined) return this.claim();
     if (sum !== undefined) service.pod.inputs.push(sum);
-    const subject = bind.isFile ? "file" : "folder";
-    if (!isLocal && sum !== undefined && bind.info !== undefined && sum !== localSum()) {
-      const problem = `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine`;
-      const fix = `edit it and apply there, or copy it with --switch-volumes ${service.pod.name}`;
-      // A program would take the outcome for the release of the files that it has sent.
-      if (context.isSent) mount.fail(problem, fix, "data");
-      context.warnings.add(`${problem}; ${fix}`);
-    }
+    // The command line makes this check itself, since its other commands deploy no files.
+    if (differs && context.isSent && !service.source.isTrue("x-trireme.keep_files"))
+      mount.fail(problem, `edit it and apply there, or copy it with --switch-volumes ${service.pod.name}`, "data");
     if (isLocal) this.note("honoured", `the ${subject} itself`);
     else {
       // After the loss of its machine, the volume has another path than its claim records.

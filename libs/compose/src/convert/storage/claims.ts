@@ -100,6 +100,12 @@ function optsOut(owner: Value): boolean {
   return backup?.type === "scalar" && !backup.boolean();
 }
 
+function keepsFiles({ services }: Context, { mounts }: Claim): boolean {
+  return [...services.values()].some(
+    ({ pod, source }) => source.isTrue("x-trireme.keep_files") && mounts.some(({ service }) => service === pod.name),
+  );
+}
+
 /** Adds the objects of all claims, once their mounts are known. */
 export function addClaims(context: Context): ProjectVolume[] {
   const groups = context.isPortable ? [] : volumeGroups(context).filter(needsAffinity);
@@ -142,6 +148,8 @@ export function addClaims(context: Context): ProjectVolume[] {
       origin: (folder ?? nfs) ? undefined : origin,
       ...(volume && { nfs: volume }),
       ...(folder && { folder: { ...folder, isNew: existing === undefined } }),
+      ...(claim.difference !== undefined && { difference: claim.difference }),
+      ...(keepsFiles(context, claim) && { keepsFiles: true }),
       place: definition.origin.keyPlace,
     };
   });

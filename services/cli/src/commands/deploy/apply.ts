@@ -89,9 +89,8 @@ export async function planFiles(access: Access, source: Source, options: FileOpt
   const { changes, plan } = await planDeploy(access, desired, { ...options, progress });
   const stopping = (desired.old ?? []).map(({ name }) => name);
   for (const line of describeStop(stopping)) progress.note(line);
-  const fills = plan
-    ? await planFills(access.client, plan.version.name, { ...plan, changes }, { ...options, progress, stopping })
-    : [];
+  const filling = { ...options, progress, stopping, isApply: true };
+  const fills = plan ? await planFills(access.client, plan.version.name, { ...plan, changes }, filling) : [];
   for (const line of describeFills(fills)) progress.note(line);
   const built = (plan?.conversion?.builds ?? []).map(({ service }) => service);
   const restarted = plan ? forcedRestarts(plan, desired.recreated ?? []).restartServices : [];

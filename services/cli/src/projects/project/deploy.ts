@@ -262,7 +262,7 @@ async function prepareRelease(
     client,
     plan.version.name,
     { ...plan, changes },
-    { ...options, stopping: namesOf(old) },
+    { ...options, stopping: namesOf(old), isApply: true },
   );
   const postponed = fills.filter(({ source }) => old.length > 0 && source?.docker);
   const { restartServices, tasks } = forcedRestarts(plan, recreated);

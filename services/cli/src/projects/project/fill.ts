@@ -1,9 +1,7 @@
 /** Copies the data that a project has on this machine into its claims, before their pods start. */
-import { statSync } from "node:fs";
-import { basename, dirname, relative } from "node:path";
+import { basename } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
 import { type Conversion, type ProjectVolume, isWithin, serviceName } from "@trireme/compose";
-import { sh } from "@trireme/diagnosis";
 import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE } from "@trireme/contracts";
 import { writtenFolders } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
@@ -33,13 +31,16 @@ import {
   folderSource,
   shownSource,
 } from "../volumes/endpoints.ts";
-import { isMissing, surveyFolder } from "../volumes/folder.ts";
+import { digestFolder, isMissing, surveyFolder } from "../volumes/folder.ts";
+import { checkMountedFiles, compareWithCopy, shown } from "../volumes/local-changes.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
 import { annotate, checkUnused, copyEach, fillVolume, importVolume, usersOf } from "../volumes/transfer.ts";
 
 export interface FillOptions {
   /** False starts new volumes empty. */
   readonly import?: boolean | undefined;
+  /** Whether the command deploys the project's files, and so fails if a change of them cannot reach its volume. */
+  readonly isApply?: boolean;
   /** The running Docker containers that will stop before their data is copied. */
   readonly stopping?: readonly string[];
   readonly progress: Progress;
@@ -134,6 +135,7 @@ export async function planFills(
     const claim = { client, namespace, name };
     const volume = conversion?.volumes.find((one) => one.claim === name);
     if (volume?.folder !== undefined) {
+      checkMountedFiles(volume, options);
       if (!volume.folder.isNew || !isWritten(specs, name)) continue;
       const isExclusive = writtenFolders(conversion!).some((one) => one.claim === name && one.isExclusive);
       if (isExclusive) await checkNoOtherProject(namespace, volume.folder.path, docker);
@@ -147,7 +149,7 @@ export async function planFills(
     const annotations = live?.metadata.annotations ?? {};
     const target = { claim, volume, treatment, hasWriters, annotations, files, specs };
     if (treatment === "keep" && options.import !== false) await checkOnlyCopy(target, docker, options);
-    const fill = treatment === "keep" ? keep(target, options) : await copy(target, docker, options);
+    const fill = treatment === "keep" ? await keep(target, options) : await copy(target, docker, options);
     if (fill === undefined && isInterrupted(target)) {
       if (annotations[MOVE_STATE] !== undefined) throw missingOriginal(name);
       throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
@@ -220,13 +222,16 @@ function folderOf({ volume }: Target): string | undefined {
   return volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
 }
 
-/** Keeps a claim's data. Returns the change that removes the annotations of a read-only copy or a move. */
-function keep(target: Target, { progress }: FillOptions): Fill | undefined {
-  const { claim, annotations } = target;
-  const folder = folderOf(target);
-  if (folder !== undefined) noteChange(target, folder, annotations[IMPORT_FINGERPRINT], progress);
-  if ((annotations[IMPORT_READ_ONLY] ?? annotations[MOVE_STATE]) === undefined) return undefined;
-  return { claim, annotations: { [IMPORT_READ_ONLY]: null, [MOVE_STATE]: null } };
+/** Keeps a claim's data. Returns the change that records its folder, and unmarks a read-only copy or a move. */
+async function keep(target: Target, options: FillOptions): Promise<Fill | undefined> {
+  const { claim, annotations, files, volume } = target;
+  const folder = volume?.keepsFiles ? undefined : folderOf(target);
+  const copied = annotations[IMPORT_FINGERPRINT];
+  const digest = folder && (await compareWithCopy({ claim, folder, copied, files }, options));
+  const isNew = digest !== undefined && digest !== copied;
+  if (!isNew && (annotations[IMPORT_READ_ONLY] ?? annotations[MOVE_STATE]) === undefined) return undefined;
+  const recorded = isNew && { [IMPORT_FINGERPRINT]: digest };
+  return { claim, annotations: { [IMPORT_READ_ONLY]: null, [MOVE_STATE]: null, ...recorded } };
 }
 
 async function copy(target: Target, docker: typeof readDocker, options: FillOptions): Promise<Fill | undefined> {
@@ -236,7 +241,9 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   else if (treatment === "refresh") found = changedData(target);
   else if (treatment === "fill" && volume) found = await findOriginal(target, docker, options).catch(withAlternative);
   if (found === undefined) return undefined;
-  const { fingerprint } = found;
+  // A written copy is compared with later checkouts, whose times differ.
+  const fingerprint =
+    found.fingerprint && hasWriters ? await digestFolder(folderOf(target)!, target.files) : found.fingerprint;
   const isOriginal = treatment === "fill" && found.source !== NOTHING;
   const source = isOriginal ? await checkingHostNames(found.source, target, docker) : found.source;
   const annotations = {
@@ -386,37 +393,8 @@ function folderData(folder: string, files: ProjectFiles): Found | undefined {
   return { source: folderSource(folder, bytes, shown(folder), files), fingerprint, isEmpty: count === 0 };
 }
 
-function noteChange(
-  { claim: { name, namespace }, files }: Target,
-  folder: string,
-  copied: string | undefined,
-  progress: Progress,
-): void {
-  if (copied === undefined) return;
-  try {
-    const found = folderData(folder, files);
-    if (found === undefined || found.isEmpty || found.fingerprint === copied) return;
-  } catch (thrown) {
-    // Nothing is copied in any case, so a folder that only root can read must not stop later applies.
-    if (thrown instanceof CliError) return;
-    throw thrown;
-  }
-  const command = statSync(folder).isDirectory()
-    ? sh`tri volume import ${name} ${shown(folder)}`
-    : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
-  progress.note(
-    `${shown(folder)} has changed since it was copied; volume ${name} keeps its own data. ` +
-      `To overwrite that, run: ${command} -p ${namespace} --replace`,
-  );
-}
-
 function withAlternative(thrown: unknown): never {
   if (!hasProblems(thrown)) throw thrown;
   const problems = thrown.problems.map((one) => ({ ...one, fix: one.fix && `${one.fix}${NO_IMPORT}` }));
   throw new CliError(problems, { outcome: "nothing was applied", cause: thrown });
-}
-
-function shown(folder: string): string {
-  const path = relative(".", folder);
-  return path.startsWith("..") ? folder : `./${path}`;
 }

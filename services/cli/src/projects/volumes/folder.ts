@@ -40,6 +40,25 @@ export function surveyFolder(root: string, files = confinedFiles([])): Survey {
   return { count, bytes, fingerprint: hash.digest("hex").slice(0, 16) };
 }
 
+/** Each apply reads this much of a writable folder at most. */
+const MAX_DIGESTED_BYTES = 64 * 1024 * 1024;
+
+/**
+ * Returns a checksum that is the same in each checkout of a folder: it ignores times, owners, modes and `.git`. A folder
+ * that is too large to read has its fingerprint instead.
+ */
+export async function digestFolder(root: string, files = confinedFiles([])): Promise<string> {
+  const hash = createHash("sha256");
+  let bytes = 0;
+  for (const { content = [], path, size = 0, target, type } of walk(root, files.resolve(root), () => {})) {
+    if (path.split("/").includes(".git")) continue;
+    if ((bytes += size) > MAX_DIGESTED_BYTES) return surveyFolder(root, files).fingerprint;
+    hash.update(JSON.stringify([path, type, size, target]));
+    for await (const chunk of content) hash.update(chunk);
+  }
+  return hash.digest("hex").slice(0, 16);
+}
+
 /** Returns the content of a folder. Throws if a file is unreadable, or changes while it is read. */
 export async function* readFolder(root: string, warn: Warn, files = confinedFiles([])): Entries {
   yield* walk(root, files.resolve(root), warn);

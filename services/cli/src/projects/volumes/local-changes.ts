@@ -1,0 +1,74 @@
+/** Finds the changes of local files that an apply cannot deploy, because the cluster has a version of its own. */
+import { statSync } from "node:fs";
+import { basename, dirname, relative } from "node:path";
+import type { ProjectVolume } from "@trireme/compose";
+import { sh } from "@trireme/diagnosis";
+import { printable } from "../../kubectl/objects/output.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
+import type { Progress } from "../../shared/progress.ts";
+import type { ProjectFiles } from "../../shared/project-files.ts";
+import type { ClaimRef } from "./copy-pod.ts";
+import { digestFolder, isMissing, surveyFolder } from "./folder.ts";
+
+interface Options {
+  readonly import?: boolean | undefined;
+  readonly isApply?: boolean;
+  readonly progress: Progress;
+}
+
+interface Copy {
+  readonly claim: Pick<ClaimRef, "name" | "namespace">;
+  readonly folder: string;
+  /** The checksum that the claim records. An import and a move leave none. */
+  readonly copied: string | undefined;
+  readonly files: ProjectFiles;
+}
+
+/** Stops an apply unless it has `--no-import`. Other commands deploy no files, and only warn. */
+function report(problem: string, fix: string, { import: imports, isApply, progress }: Options): void {
+  if (!isApply || imports === false) return progress.note(printable(`warning: ${problem}`));
+  const keep = "if the cluster's files count, add `x-trireme: {keep_files: true}` to the service, or --no-import once";
+  throw cliError("conflict", printable(problem), { fix: printable(`${fix};\n${keep}`) });
+}
+
+/** Reports local configuration that differs from the one that a service mounts on the cluster's machine. */
+export function checkMountedFiles({ difference, keepsFiles, mounts }: ProjectVolume, options: Options): void {
+  if (difference === undefined || keepsFiles) return;
+  report(difference, `edit it and apply there, or copy it with --switch-volumes ${mounts[0]!.service}`, options);
+}
+
+/** Reports a folder that has changed since it was copied. Otherwise returns the checksum that its claim should record. */
+export async function compareWithCopy(copy: Copy, options: Options): Promise<string | undefined> {
+  const { claim, copied, folder } = copy;
+  const sums = await checksumsOf(copy);
+  // A copy of 0.5.0, or one that was read-only, has recorded the fingerprint.
+  if (sums === undefined || copied === undefined || [sums.digest, sums.fingerprint].includes(copied))
+    return options.isApply ? sums?.digest : undefined;
+  const command = statSync(folder).isDirectory()
+    ? sh`tri volume import ${claim.name} ${shown(folder)}`
+    : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${claim.name} -`;
+  report(
+    `${shown(folder)} has changed since it was copied, but volume ${claim.name} keeps its own data`,
+    `to overwrite the volume, with all that its service has written, run: ${command} -p ${claim.namespace} --replace`,
+    options,
+  );
+  return undefined;
+}
+
+/** Returns undefined for a folder that is missing, empty or unreadable. */
+async function checksumsOf({ files, folder }: Copy) {
+  try {
+    const survey = isMissing(folder) ? undefined : surveyFolder(folder, files);
+    return survey?.count ? { fingerprint: survey.fingerprint, digest: await digestFolder(folder, files) } : undefined;
+  } catch (thrown) {
+    // Such a folder has the data of a container, and could not be deployed in any case.
+    if (thrown instanceof CliError) return undefined;
+    throw thrown;
+  }
+}
+
+/** Returns a path as the user would type it in the working directory. */
+export function shown(folder: string): string {
+  const path = relative(".", folder);
+  return path.startsWith("..") ? folder : `./${path}`;
+}
