@@ -1,4 +1,4 @@
-/** The one check of a site. Releases, the health controller and the verification of backups use it. */
+/** The one check of a site. Releases, `tri start`, the health controller and the verification of backups use it. */
 import {
   HEALTH_PROBE,
   type Ingress,
@@ -8,8 +8,10 @@ import {
   type Service,
   isConditionTrue,
 } from "@trireme/api";
+import { type ErrorCode, Semaphore, ignoring } from "@trireme/base";
 import {
   NGINX_PREFIX,
+  PROBE_HEADER,
   isPlainPath,
   parseSiteCheck,
   schemeOf,
@@ -239,4 +241,44 @@ function likelyHostNames({ spec }: Pod): string[] {
     // A leading dot admits the domain and its subdomains.
     .map((word) => word.replace(/^\./, ""));
   return [...new Set(words.filter((word) => HOST_NAME.test(word)))].slice(0, MAX_NAMES);
+}
+
+/** The errors of a request that depends on a pod and its node. */
+export const NO_RESPONSE: readonly ErrorCode[] = ["Timeout", "ServiceUnavailable", "BadGateway", "Unknown"];
+const PARALLEL = 16;
+
+/** The part of a client of the API that {@link sender} needs. */
+interface RawClient {
+  raw(
+    method: "GET",
+    path: string,
+    options: { readonly headers: Record<string, string>; readonly timeoutMs: number },
+  ): Promise<{ status: number; body: { toString(): string }; headers: Record<string, string | string[] | undefined> }>;
+}
+
+/** Sends requests through the API's proxy, since neither a server nor a client has a route to pods. */
+export function sender(client: RawClient, timeoutMs: number): Send {
+  return async ({ path, pod: { metadata }, port, site }) => {
+    const proxy = `/api/v1/namespaces/${metadata.namespace}/pods/${schemeOf(port)}:${metadata.name}:${port}/proxy`;
+    const request = client.raw("GET", proxy + path, { headers: { [PROBE_HEADER]: site.host }, timeoutMs });
+    const response = await ignoring(NO_RESPONSE, request);
+    if (response?.status !== 200) return { status: 0 };
+    return { status: Number(response.body.toString()) || 0, location: response.headers["location"]?.toString() };
+  };
+}
+
+export function visitAll(probes: readonly Probe[], sites: readonly Site[], send: Send) {
+  const slots = new Semaphore(PARALLEL);
+  return Promise.all(probes.map((probe): Promise<Visit> => slots.run(() => visit(probe, sites, send))));
+}
+
+/** Returns for each site the probes of up to `count` pods that are up, the oldest first. */
+export function oldestProbes(sites: readonly Site[], pods: readonly Pod[], count = 1): Probe[] {
+  const age = ({ metadata }: Pod): string => metadata.creationTimestamp + metadata.name;
+  const oldestFirst = pods.filter(isUp).toSorted((a, b) => (age(a) < age(b) ? -1 : 1));
+  const bySite = Map.groupBy(
+    oldestFirst.flatMap((pod) => probesOf(pod, sites)),
+    ({ site }) => site,
+  );
+  return sites.flatMap((site) => bySite.get(site)?.slice(0, count) ?? []);
 }

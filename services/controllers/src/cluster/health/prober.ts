@@ -1,8 +1,18 @@
 import { type Pod, jsonEqual } from "@trireme/api";
 import { Semaphore } from "@trireme/base";
-import { GRADE, type Grade, type Probe, type Probed, type Site, type Visit, keyOfSite, visit } from "@trireme/health";
+import {
+  GRADE,
+  type Grade,
+  type Probe,
+  type Probed,
+  type Site,
+  type Visit,
+  keyOfSite,
+  oldestProbes,
+  sender,
+  visit,
+} from "@trireme/health";
 import type { ControllerContext } from "../../shared/context.ts";
-import { oldestProbes, sender } from "../../shared/visits.ts";
 
 /** The time between two requests for an endpoint. It doubles up to `silent` while the endpoint has never responded. */
 const INTERVAL_MS = { working: 20_000, failing: 5_000, silent: 600_000 };

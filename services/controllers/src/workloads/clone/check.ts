@@ -15,8 +15,7 @@ import {
 import { type Clock, pollUntil } from "@trireme/base";
 import { type ApiClient, type ResourceRef, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
 import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/contracts";
-import { GRADE, type Visit, sitesOf } from "@trireme/health";
-import { oldestProbes, sender, visitAll } from "../../shared/visits.ts";
+import { GRADE, type Visit, oldestProbes, sender, sitesOf, visitAll } from "@trireme/health";
 import type { Problem } from "./plan.ts";
 
 /** What initdb and the images of MySQL and MariaDB print when they find no database. */

@@ -14,7 +14,7 @@ import {
 import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
 import { type ApiClient, type ResourceClient, type ResourceRef, errorFromResponse, queryString } from "@trireme/client";
 import { IMAGE_API_PATH, type ProjectImageList, isPinnedImageName } from "@trireme/contracts";
-import type { Probe, Site, Visit } from "@trireme/health";
+import { NO_RESPONSE, type Probe, type Site, type Visit, sender, visitAll } from "@trireme/health";
 import {
   type Change,
   REJECTIONS,
@@ -29,7 +29,6 @@ import {
   watchManagersOf,
   withoutStrategy,
 } from "@trireme/release";
-import { NO_RESPONSE, sender, visitAll } from "../../shared/visits.ts";
 import type { Attempt } from "./apply.ts";
 import type { Live } from "./verify.ts";
 import type { ListedPins, PinChange } from "./pins.ts";

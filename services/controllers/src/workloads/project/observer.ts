@@ -15,7 +15,7 @@ import {
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import { type ProjectVersion, withKeptRestrictions } from "@trireme/compose";
-import { GRADE, type Visit, probesOf, releaseKeyOf } from "@trireme/health";
+import { GRADE, type Visit, oldestProbes, probesOf, releaseKeyOf } from "@trireme/health";
 import {
   type ClaimNodes,
   type ProjectStore,
@@ -44,7 +44,6 @@ import {
   writeVersion,
 } from "@trireme/release";
 import type { ControllerContext } from "../../shared/context.ts";
-import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import { claimNodesIn } from "../../shared/claim-nodes.ts";
