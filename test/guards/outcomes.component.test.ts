@@ -91,3 +91,25 @@ it("up fails on another machine if its configuration differs from the mounted on
   await expect(up({ web })).rejects.toThrow(/conf differs from the folder[^]*--switch-volumes web/);
   await up({ web: { ...web, "x-trireme": { keep_files: true } } });
 });
+
+/** No pod has an address, so no site responds. A first release does not require that. */
+const SILENT_SITE = { web: { image: "web", expose: [80], "x-trireme": { host: "silent.test" } } };
+
+it("start and up fail if the site of a stopped service does not respond", async () => {
+  await up({ ...SILENT_SITE, worker: { image: "worker" } });
+  const failure = "web runs, but its site silent.test/ does not respond";
+  await run("tri stop");
+  await run("tri start worker");
+  await expect(run("tri start --timeout 10s")).rejects.toThrow(failure);
+  await run("tri stop web");
+  await expect(run("tri apply --timeout 20s")).rejects.toThrow(failure);
+}, 120_000);
+
+it("start refuses a task that has ended", async () => {
+  const depends_on = { migrate: { condition: "service_completed_successfully" } };
+  await up({ migrate: { image: "task" }, web: { image: "web", depends_on } });
+  await run("tri stop");
+  await expect(run("tri start web migrate")).rejects.toThrow("tri run migrate");
+  expect(await replicasOf("web")).toBe(0);
+  await run("tri start");
+});

@@ -1,6 +1,7 @@
 import { Command, Option } from "commander";
 import type { Deployment } from "@trireme/api";
 import { sleep } from "@trireme/base";
+import { isConverted } from "@trireme/compose";
 import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
 import { parseDuration } from "../../shared/access/duration.ts";
 import { CliError, cliError } from "../../shared/errors/problem.ts";
@@ -15,6 +16,7 @@ import {
 } from "../../kubectl/objects/resolve.ts";
 import type { Scope } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
+import { waitForSites } from "../../projects/project/progress/sites.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
 import { locatedProblem } from "../../projects/project/release.ts";
 import { collect } from "../options/cluster-option.ts";
@@ -79,6 +81,12 @@ export async function resume(scope: Scope, named: readonly Target[]): Promise<Ta
 async function start(scope: Scope, named: Target[], options: Options, words: string[]): Promise<void> {
   const started = [];
   const workloads = new Map(named.map((one) => one.owner ?? one).map((one) => [one.object.metadata.uid, one]));
+  const ended = named.find(({ object }) => words.includes(object.metadata.name) && isFinished(object));
+  if (ended !== undefined) {
+    const { name } = ended.object.metadata;
+    const fix = `\`tri run ${name}\` runs it once more`;
+    throw cliError("invalid-request", `the task ${name} has ended, and is not started again`, { fix });
+  }
   for (const target of await resume(scope, [...workloads.values()])) {
     const { name } = target.object.metadata;
     if (words.includes(name) && (target.object as Deployment).spec.replicas === 0)
@@ -90,5 +98,10 @@ async function start(scope: Scope, named: Target[], options: Options, words: str
   const timeoutMs = waitTimeout(options);
   if (timeoutMs === undefined || started.length === 0) return;
   const outcome = "the services were started";
+  const deadline = performance.now() + timeoutMs;
   await waitForServices(scope.client, started, { timeoutMs, settleMs: 0, urlsOf: () => [], outcome });
+  for (const [project, own] of Map.groupBy(started.filter(isConverted), ({ object }) => object.metadata.namespace!)) {
+    const names = own.map(({ object }) => object.metadata.name);
+    await waitForSites(scope.client, project, names, deadline - performance.now());
+  }
 }

@@ -21,6 +21,7 @@ import {
   planRelease,
   podSecurityProblems,
   projectManifest,
+  serviceNames,
   specOf,
   storeOf,
   submitRelease,
@@ -59,10 +60,11 @@ import { checkSharedMounts } from "./mounts.ts";
 import { hasOnlyMovedData, moveIn } from "./move-in.ts";
 import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPorts } from "./ports.ts";
+import { waitForSites } from "./progress/sites.ts";
 import { waitForServices } from "./progress/wait.ts";
 import { followRelease, locatedProblem, submit } from "./release.ts";
 import { placeInFiles } from "./source.ts";
-import { outageWarnings, unchangedProject } from "./unchanged.ts";
+import { outageWarnings, resumes, unchangedProject } from "./unchanged.ts";
 
 /** The desired state: manifests, a version of a compose project, or both. */
 export interface DesiredState {
@@ -220,13 +222,16 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   printUrls(await urls.confirmed(), live, urls.of);
   const withData = live.filter(({ resource }) => ["PersistentVolumeClaim", "StatefulSet"].includes(resource.kind));
   const namespaces = withData.map(({ object }) => object.metadata.namespace);
-  const notes = await Promise.all([
+  const [outages = [], ...notes] = await Promise.all([
     plan && outageWarnings(client, plan),
     certificateNote(client, objects),
     storedCertificateWarnings(client, objects),
     backupWarnings(client, namespaces),
   ]);
-  for (const line of notes.flat()) if (line !== undefined) progress.note(line);
+  for (const line of [outages, ...notes].flat()) if (line !== undefined) progress.note(line);
+  // A report of an outage may be stale, so a request decides.
+  if (plan !== undefined && (resumes(plan) || outages.length > 0))
+    await waitForSites(client, plan.version.name, serviceNames(objects), resumes(plan) ? timeoutMs : 0);
 }
 
 /** During the downtime of a move, no container runs, and only the marks of its claims show it to another command. */

@@ -9,6 +9,7 @@ import {
   type ReplicaSet,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { isStopped } from "@trireme/contracts";
 import { isSecondServer, sentenceOf, verdictOf } from "@trireme/health";
 import { type Plan, changesNothing, isAsReleased, resumePatch } from "@trireme/release";
 import { ignoreNotFound } from "../../shared/access/access.ts";
@@ -43,4 +44,9 @@ export async function outageWarnings(client: ApiClient, { changes, version: { na
   return problems
     .filter((one, index) => isSecondServer(one) || (state === "Down" && index === 0))
     .map((one) => plainLine(`warning: ${sentenceOf(one, Date.now())}; see \`tri why ${name}\``));
+}
+
+/** Whether a plan starts a stopped service. Its release has no earlier response with which to compare the site. */
+export function resumes({ changes }: Plan): boolean {
+  return changes.some(({ before }) => before !== undefined && isStopped(before));
 }
