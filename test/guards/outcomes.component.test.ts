@@ -113,3 +113,12 @@ it("start refuses a task that has ended", async () => {
   expect(await replicasOf("web")).toBe(0);
   await run("tri start");
 });
+
+it("scale refuses to add pods that would wait for a lost node, and still removes pods", async () => {
+  const web = { image: "web", depends_on: ["db"], deploy: { replicas: 2 } };
+  await up({ db: { image: "db", volumes: ["/data"] }, web });
+  await loseNodeOf("db");
+  await expect(run("tri scale web=3")).rejects.toThrow(/depends on db, which waits for node\s+node1/);
+  expect(await replicasOf("web")).toBe(2);
+  await run("tri scale web=1");
+});

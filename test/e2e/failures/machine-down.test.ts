@@ -177,7 +177,7 @@ it("changes and rolls back the services beside that volume", TIMEOUT, async () =
   expect(await works("notes", "tri rollback --to-revision 1")).toContain(warning);
   expect(await works("notes", "tri exec app env")).toMatch(/^V=1$/m);
   expect(await works("notes", "tri ps")).toMatch(/cache +0\/1 +Unknown \(server3 is down\)/);
-  expect(await works("notes", "tri scale app=2")).toContain("Warning");
+  await areRefused("notes", "tri scale app=2");
   await works("notes", "tri logs");
   await stopsUnconfirmed("notes", "tri stop");
   await works("notes", "tri start site");

@@ -1,4 +1,10 @@
-import { type Deployment, HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
+import {
+  type Deployment,
+  HORIZONTALPODAUTOSCALERS,
+  type HorizontalPodAutoscaler,
+  type ProjectProblem,
+  type Scale,
+} from "@trireme/api";
 import { isConverted } from "@trireme/compose";
 import { STOPPED, isComposeAutoscaler, isComposeService, scales } from "@trireme/contracts";
 import { Command } from "commander";
@@ -16,6 +22,7 @@ import {
 } from "../../kubectl/objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
+import { rejectProblems } from "../../projects/project/release.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { blockedServices } from "./blocked.ts";
@@ -53,6 +60,7 @@ export function scaleCommand(): Command {
       const checks = await Promise.all(
         changes.map(({ target }) => checkScalable(scope, target, options.currentReplicas)),
       );
+      rejectProblems((await ignoreForbidden(blockedGrowth(scope, changes))) ?? []);
       for (const [i, change] of changes.entries()) await scale(scope, change, checks[i]!);
       // As in compose, `scale NAME=COUNT` also starts the service and its dependencies.
       const services = options.replicas === undefined ? changes.map(({ target }) => target).filter(isConverted) : [];
@@ -65,18 +73,16 @@ export function scaleCommand(): Command {
         };
       });
       if (services.length > 0) await resume(scope, await Promise.all(unstopped));
-      const running = changes.filter(({ replicas }) => replicas > 0).map(({ target }) => target);
-      await ignoreForbidden(warnOfBlocked(scope, running));
     }),
   );
 }
 
-/** Warns if the new pods of services cannot start while a node is down. */
-async function warnOfBlocked(scope: Scope, targets: readonly Target[]): Promise<void> {
-  const services = targets.filter(isConverted);
-  if (services.length === 0) return;
-  const workloads = await listWorkloads({ ...scope, selectors: {} });
-  for (const { message } of await blockedServices(scope.client, services, workloads)) printNote(`Warning: ${message}`);
+/** Returns why the additional pods of services could not start while a node is down. */
+async function blockedGrowth(scope: Scope, changes: readonly Change[]): Promise<ProjectProblem[]> {
+  const growing = changes.filter(({ target, replicas }) => replicas > ((target.object as Deployment).spec.replicas ?? 1));
+  const services = growing.map(({ target }) => target).filter(isConverted);
+  if (services.length === 0) return [];
+  return blockedServices(scope.client, services, await listWorkloads({ ...scope, selectors: {} }));
 }
 
 async function changesOf(
