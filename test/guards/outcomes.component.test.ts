@@ -1,6 +1,7 @@
 /** Goal: a command exits with 0 only if it has done its job, and refuses before it changes anything. */
 import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
 import {
+  CONFIGMAPS,
   DEPLOYMENTS,
   type Deployment,
   type KubeObject,
@@ -122,3 +123,10 @@ it("scale refuses to add pods that would wait for a lost node, and still removes
   expect(await replicasOf("web")).toBe(2);
   await run("tri scale web=1");
 });
+
+it("node recover fails if it cannot remove a lost server from the store", async () => {
+  const record = { metadata: { name: "trireme-host-s2" }, data: { role: "server" } };
+  await client.resource<KubeObject>(CONFIGMAPS, "kube-system").create(record);
+  await client.resource(NODES).create({ metadata: { name: "s2" } });
+  await expect(run("tri node recover s2 --yes")).rejects.toThrow(/still counts for the quorum[^]*tri server remove s2/);
+}, 120_000);

@@ -60,10 +60,8 @@ async function leaveStore(
   const dir = local === undefined ? options.serverDir : local[0]?.dir;
   const file = dir === undefined ? undefined : readHostFile(dir);
   const fix = `run \`tri server remove ${name}\` on another server`;
-  if (dir === undefined || file === undefined || readTrusted(`${dir}/pki`, "ca") !== access.ca) {
-    if (isServer) options.progress.note(`warning: ${name} still counts for the quorum; ${fix}`);
-    return [];
-  }
+  if (dir === undefined || file === undefined || readTrusted(`${dir}/pki`, "ca") !== access.ca)
+    return isServer ? [{ id: "conflict", message: `${name} still counts for the quorum`, fix }] : [];
   try {
     const servers = knownServers(dir, file).filter((server) => server.name !== name);
     await removeFromStore({ pkiDir: `${dir}/pki`, servers }, name);

@@ -56,7 +56,8 @@ const RECOVER_HELP = `
 Shows each volume of the node with the age of its newest copy, and prompts. The cluster then removes
 the machine and restores its volumes on other nodes, even if the command is interrupted. The other
 volumes keep their data, so rows and files may not match. The command waits for the services, and
-exits with 1 if a volume has no copy.`;
+exits with 1 if a volume has no copy. For a lost server, run it on another server: elsewhere it
+cannot remove the member of the store, and exits with 1.`;
 
 interface RecoverOptions extends AccessOptions {
   readonly to?: string;
