@@ -130,3 +130,12 @@ it("node recover fails if it cannot remove a lost server from the store", async 
   await client.resource(NODES).create({ metadata: { name: "s2" } });
   await expect(run("tri node recover s2 --yes")).rejects.toThrow(/still counts for the quorum[^]*tri server remove s2/);
 }, 120_000);
+
+it("rollout restart restarts nothing if one of its services is paused", async () => {
+  await up({ db: { image: "db" }, web: { image: "web" } });
+  await run("tri rollout pause web");
+  const template = async () => (await client.resource<Deployment>(DEPLOYMENTS, name).get("db")).spec.template;
+  const before = await template();
+  await expect(run("tri rollout restart db web")).rejects.toThrow("is paused");
+  expect(await template()).toEqual(before);
+});

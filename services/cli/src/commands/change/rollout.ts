@@ -8,6 +8,7 @@ import { formatRows, formatYaml, printLine } from "../../kubectl/objects/output.
 import { type Target, nameOf, resolveAll } from "../../kubectl/objects/resolve.ts";
 import {
   findRevision,
+  rejectPaused,
   restartRollout,
   revisionsOf,
   setPaused,
@@ -64,7 +65,10 @@ function withAction(command: Command, action: Action): Command {
     withClient(options, async (access) => {
       const scope = createScope(access, options);
       const deadline = deadlineAfter(options.timeout);
-      for (const target of withRollouts(await resolveAll(scope, words, { wholeKinds: true }), words)) {
+      const targets = withRollouts(await resolveAll(scope, words, { wholeKinds: true }), words);
+      // No pod is replaced if a later workload would be refused.
+      if (["restart", "undo"].includes(command.name())) for (const target of targets) rejectPaused(target);
+      for (const target of targets) {
         const outcome = await action(scope.client, target, options, deadline);
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }
