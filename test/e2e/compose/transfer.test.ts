@@ -230,8 +230,7 @@ describe("the advised command", () => {
     define("shop", "./my files:/files, ./my rows.db:/rows.db");
     await triOk("apply");
     await sh("echo folder > 'my files/big'; echo file > 'my rows.db'");
-    const notes = await triOk("apply");
-    for (const command of [/(?<=run: )tri .*/, /(?<=run: )tar .*/]) await follow(notes, command);
+    for (const command of [/(?<=run: )tri .*/, /(?<=run: )tar .*/]) await follow(await triFails("apply"), command);
     await triOk("apply");
     expect(await triOk("exec", "-T", "shop", "cat", "/files/big", "/rows.db")).toContain("folder\nfile\n");
   });

@@ -28,7 +28,7 @@ interface Copy {
 function report(problem: string, fix: string, { import: imports, isApply, progress }: Options): void {
   if (!isApply || imports === false) return progress.note(printable(`warning: ${problem}`));
   const keep = "if the cluster's files count, add `x-trireme: {keep_files: true}` to the service, or --no-import once";
-  throw cliError("conflict", printable(problem), { fix: printable(`${fix};\n${keep}`) });
+  throw cliError("conflict", printable(problem), { fix: printable(`${fix}\n${keep}`) });
 }
 
 /** Reports local configuration that differs from the one that a service mounts on the cluster's machine. */
