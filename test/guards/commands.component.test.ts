@@ -202,7 +202,7 @@ describe("apply", () => {
     await setBoot("other");
     onTestFinished(() => setBoot(status!.nodeInfo!.bootID!));
     writeFileSync("app.ini", "a=2");
-    await apply("./app.ini:/app.ini", "", /--switch-volumes \w+/.exec(await apply("./app.ini:/app.ini"))![0]);
+    await apply("./app.ini:/app.ini", "", await advice(apply("./app.ini:/app.ini"), /--switch-volumes \w+/));
     expect(await mounted()).not.toContain(claim);
     expect(await names()).toContain(claim);
   });

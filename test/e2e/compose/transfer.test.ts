@@ -167,9 +167,9 @@ it("the first apply stops no container unasked, repeats an interrupted copy, and
 
 it("a later apply copies a read-only folder again, and keeps what a service may have written", async () => {
   await sh("echo new | tee uploads/f site/f; rm site/big");
-  const applied = await triOk("apply");
-  expect(applied).toMatch(/uploads has changed.*tri volume import \S+ .\/uploads .*--replace/);
-  expect(applied.match(/has changed/g)).toHaveLength(1);
+  expect(await triFails("apply")).toMatch(/uploads has changed[^]*tri volume import \S+ .\/uploads .*--replace/);
+  await sh("rm uploads/f");
+  await triOk("apply");
   expect(await triOk("exec", "-T", "db", "sh", "-c", "echo /uploads/* /site/*")).toContain("/uploads/big /site/f\n");
 });
 
@@ -233,5 +233,9 @@ describe("the advised command", () => {
     for (const command of [/(?<=run: )tri .*/, /(?<=run: )tar .*/]) await follow(await triFails("apply"), command);
     await triOk("apply");
     expect(await triOk("exec", "-T", "shop", "cat", "/files/big", "/rows.db")).toContain("folder\nfile\n");
+    await sh("echo second > 'my files/big'");
+    await follow(await triFails("apply"), /(?<=run: )tri .*/);
+    await sh("echo third > 'my files/big'");
+    expect(await triFails("apply")).toContain("my files has changed");
   });
 });

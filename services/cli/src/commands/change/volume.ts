@@ -17,6 +17,7 @@ import { currentProject, readProject } from "../../shared/compose/read.ts";
 import { moveOut } from "../../projects/project/move-out.ts";
 import { openDestination, openSource } from "../../projects/volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
+import { digestOfOrigin, recordImport } from "../../projects/volumes/local-changes.ts";
 import { createClaim, findVolume } from "../../projects/volumes/resolve.ts";
 import { describeSnapshots, movedClaims } from "../../projects/volumes/restore.ts";
 import { annotate, exportVolume, importVolume } from "../../projects/volumes/transfer.ts";
@@ -161,8 +162,10 @@ function importCommand(): Command {
       }
       const replace = options.replace === true;
       const progress = createProgress();
+      const digest = await digestOfOrigin(volume.claims[0], from);
       const bytes = await importVolume(volume, source, { replace, workloads: volume.objects, progress });
       await annotate(volume, { [MOVE_STATE]: null });
+      if (digest !== undefined) await recordImport(volume, digest);
       printLine(`volume ${volume.name}: copied ${formatBytes(bytes)} from ${from === "-" ? "stdin" : from}`);
     }),
   );

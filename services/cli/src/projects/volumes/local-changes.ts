@@ -1,7 +1,10 @@
 /** Finds the changes of local files that an apply cannot deploy, because the cluster has a version of its own. */
 import { statSync } from "node:fs";
-import { basename, dirname, relative } from "node:path";
+import { basename, dirname, relative, resolve } from "node:path";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
+import { pollUntil } from "@trireme/base";
 import type { ProjectVolume } from "@trireme/compose";
+import { IMPORT_FINGERPRINT, VOLUME_ANNOTATIONS, replaceRequestOf } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import { printable } from "../../kubectl/objects/output.ts";
 import { CliError, cliError } from "../../shared/errors/problem.ts";
@@ -9,6 +12,10 @@ import type { Progress } from "../../shared/progress.ts";
 import type { ProjectFiles } from "../../shared/project-files.ts";
 import type { ClaimRef } from "./copy-pod.ts";
 import { digestFolder, isMissing, surveyFolder } from "./folder.ts";
+import { annotate } from "./transfer.ts";
+
+/** Covers an election of the controllers. */
+const WITHDRAWAL = { intervalMs: 100, timeoutMs: 60_000 };
 
 interface Options {
   readonly import?: boolean | undefined;
@@ -19,7 +26,7 @@ interface Options {
 interface Copy {
   readonly claim: Pick<ClaimRef, "name" | "namespace">;
   readonly folder: string;
-  /** The checksum that the claim records. An import and a move leave none. */
+  /** The checksum that the claim records. A move, and the import of another source, leave none. */
   readonly copied: string | undefined;
   readonly files: ProjectFiles;
 }
@@ -53,6 +60,21 @@ export async function compareWithCopy(copy: Copy, options: Options): Promise<str
     options,
   );
   return undefined;
+}
+
+/** Returns the checksum of the source of an import, if it is the folder that the claim is a copy of. */
+export async function digestOfOrigin(claim: KubeObject | undefined, source: string): Promise<string | undefined> {
+  const origins = claim?.metadata.annotations?.[VOLUME_ANNOTATIONS.source]?.split("\n") ?? [];
+  const path = resolve(source);
+  return [path, shown(path)].some((one) => origins.includes(`folder:${one}`)) ? digestFolder(path) : undefined;
+}
+
+/** Records an imported folder. The controller removes the earlier checksum along with the request, so that goes first. */
+export async function recordImport(claim: ClaimRef, digest: string): Promise<void> {
+  const claims = claim.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim.namespace);
+  const message = `volume ${claim.name} has the new data, but its import has not ended`;
+  await pollUntil(async () => replaceRequestOf(await claims.get(claim.name)) === undefined, { ...WITHDRAWAL, message });
+  await annotate(claim, { [IMPORT_FINGERPRINT]: digest });
 }
 
 /** Returns undefined for a folder that is missing, empty or unreadable. */
