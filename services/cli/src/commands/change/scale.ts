@@ -79,7 +79,9 @@ export function scaleCommand(): Command {
 
 /** Returns why the additional pods of services could not start while a node is down. */
 async function blockedGrowth(scope: Scope, changes: readonly Change[]): Promise<ProjectProblem[]> {
-  const growing = changes.filter(({ target, replicas }) => replicas > ((target.object as Deployment).spec.replicas ?? 1));
+  const growing = changes.filter(
+    ({ target, replicas }) => replicas > ((target.object as Deployment).spec.replicas ?? 1),
+  );
   const services = growing.map(({ target }) => target).filter(isConverted);
   if (services.length === 0) return [];
   return blockedServices(scope.client, services, await listWorkloads({ ...scope, selectors: {} }));
