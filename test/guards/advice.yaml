@@ -48,7 +48,6 @@ services/cli/src/projects/project/deploy.ts:
   --volumes: test/guards/commands.component.test.ts
 services/cli/src/projects/project/fill.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
-  tar -c: test/e2e/compose/transfer.test.ts
 services/cli/src/projects/project/origin.ts:
   add -p: test/guards/releases.component.test.ts
 services/cli/src/projects/project/remove.ts:
@@ -61,6 +60,9 @@ services/cli/src/admin/uninstall/files.ts:
   umount: test/guards/machine.component.test.ts
 services/cli/src/commands/change/volume.ts:
   tri volume export: test/e2e/storage/backups.test.ts
+services/cli/src/projects/volumes/local-changes.ts:
+  tri volume import: test/e2e/compose/transfer.test.ts
+  tar -c: test/e2e/compose/transfer.test.ts
 services/cli/src/projects/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts
   tri volume import: test/e2e/compose/transfer.test.ts

@@ -37,9 +37,11 @@ function podStatus({ spec: { containers, restartPolicy } }: Pod): PodStatus {
   const since = "2020-01-01T00:00:00Z";
   const waiting = { reason: "CreateContainerError", message: "exec format error" };
   const state = ready ? { running: { startedAt: since } } : { waiting };
+  // Only a pod with ready containers gets the requests of the check of a site. It has no address, so it is silent.
+  const types = containers[0]!.image === "silent" ? ["Ready", "ContainersReady"] : ["Ready"];
   return {
     phase: ready ? "Running" : "Pending",
-    conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: since }],
+    conditions: types.map((type) => ({ type, status: ready ? "True" : "False", lastTransitionTime: since })),
     containerStatuses: containers.map(({ name, image = "" }) => ({
       name,
       image,

@@ -42,7 +42,7 @@ async function loseNodeOf(service: string): Promise<void> {
 }
 
 it("stop fails while a pod may still run on a lost node, and stops the other services", async () => {
-  await up({ db: { image: "db" }, worker: { image: "worker", depends_on: ["db"], volumes: ["/data"] } });
+  await up({ db: { image: "db" }, worker: { image: "worker", depends_on: ["db"] } });
   await loseNodeOf("worker");
   await expect(run("tri stop")).rejects.toThrow(/db: stopped[^]*worker may still run: node node1 is down/);
   expect([await replicasOf("db"), await replicasOf("worker")]).toEqual([0, 0]);
@@ -93,11 +93,12 @@ it("up fails on another machine if its configuration differs from the mounted on
   await up({ web: { ...web, "x-trireme": { keep_files: true } } });
 });
 
-/** No pod has an address, so no site responds. A first release does not require that. */
-const SILENT_SITE = { web: { image: "web", expose: [80], "x-trireme": { host: "silent.test" } } };
-
 it("start and up fail if the site of a stopped service does not respond", async () => {
-  await up({ ...SILENT_SITE, worker: { image: "worker" } });
+  // A first release does not require a response.
+  await up({
+    web: { image: "silent", expose: [80], "x-trireme": { host: "silent.test" } },
+    worker: { image: "worker" },
+  });
   const failure = "web runs, but its site silent.test/ does not respond";
   await run("tri stop");
   await run("tri start worker");
