@@ -22,6 +22,7 @@ import {
   describeCrashes,
   hasReturned,
   isClaim,
+  migrationRisk,
   previousRevision,
   rollbackRequest,
   unrestored,
@@ -33,7 +34,7 @@ import { readSource } from "../../projects/project/source.ts";
 import { formatTable } from "../../shared/table.ts";
 import { withClient } from "../options/access-options.ts";
 import { collect, count } from "../options/cluster-option.ts";
-import { confirmRestore } from "../options/confirm.ts";
+import { confirmRestore, confirmUnless } from "../options/confirm.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
@@ -49,7 +50,8 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
 
 const HELP = `
 A project returns to the services, variables, secrets, configs and images of one of its last 10
-releases. No task runs again. Without --data, volumes and bind mounts keep their content.
+releases. No task runs again. Without --data, volumes and bind mounts keep their content,
+and the command asks first if a newer task may have migrated it.
 The revision that you leave is rejected, so a second rollback goes further back.
 
 Examples:
@@ -65,7 +67,7 @@ export function rollbackCommand(): Command {
     .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect)
     .option("--to-revision <n>", "revision to return to", count(0))
     .option("--data", "also return the volumes to the last backup of that revision")
-    .option("-y, --yes", "with --data, do not prompt for confirmation")
+    .option("-y, --yes", "do not prompt for confirmation: with --data, or after a migration")
     .option("--history", "only list the revisions")
     .option("--dry-run", "only show the changes")
     .option(
@@ -115,7 +117,7 @@ async function rollBackProject(
   }
   if (toRevision === 0) reportSkipped(history, found, options);
   const request = rollbackRequest(deployed, found.revision);
-  const data = options.data ? await planData(access, name, history, found.revision) : undefined;
+  const data = options.data ? await planData(access, name, history, found.revision, options) : undefined;
   const restore = data && { name: requestName("rollback"), spec: data.spec };
   const spec = { ...request.spec, ...(restore && { restore, cause: `${request.spec.cause} with data` }) };
   const desired = { manifests: [], request: { ...request, spec, problems: [] } };
@@ -123,7 +125,9 @@ async function rollBackProject(
   const { dryRun, timeout } = options;
   if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
   await checkImages(access, request, progress, options);
+  const risk = migrationRisk(history, found.revision);
   if (data) await confirmRestore(data, options.yes || dryRun);
+  else if (risk) await confirmUnless(options.yes || dryRun)(plainLine(`${risk} --data also returns the data.`));
   printLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}`);
   if (found.commit) printLine(plainLine(`commit: ${describeCommit(found)}`));
   if (found.outcome === "rejected")
@@ -178,7 +182,13 @@ function rejectRepetition(name: string, { project, revisions }: Deployed, toRevi
     throw cliError("conflict", `the last release of ${name} was itself a return to an earlier version`, { fix });
 }
 
-async function planData({ client }: Access, name: string, history: readonly Revision[], revision: number) {
+async function planData(
+  { client }: Access,
+  name: string,
+  history: readonly Revision[],
+  revision: number,
+  { dryRun, force }: RollbackOptions,
+) {
   const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, name).list();
   const backup = backupOfRevision(history, items, revision);
   if (backup === undefined) {
@@ -186,7 +196,7 @@ async function planData({ client }: Access, name: string, history: readonly Revi
       fix: `select another with --to-revision, or restore any backup with \`tri backup restore ID -p ${name}\``,
     });
   }
-  const plan = await readRestorePlan(client, name, { backup });
+  const plan = await readRestorePlan(client, name, { backup }, force ?? dryRun);
   return { ...plan, consequence: `${name} returns to revision ${revision}. ${plan.consequence}` };
 }
 

@@ -1,9 +1,10 @@
 import { Command, Option } from "commander";
 import type { Deployment } from "@trireme/api";
 import { sleep } from "@trireme/base";
+import { isConverted } from "@trireme/compose";
 import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
 import { parseDuration } from "../../shared/access/duration.ts";
-import { cliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import {
   type Target,
@@ -15,7 +16,9 @@ import {
 } from "../../kubectl/objects/resolve.ts";
 import type { Scope } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
+import { waitForSites } from "../../projects/project/progress/sites.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
+import { locatedProblem } from "../../projects/project/release.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -63,7 +66,11 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
 
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
   using _state = announceOnInterrupt("some services may be stopped, and others not; run `tri stop` or `tri start`");
-  await stopWorkloads(client, wholePods("stop", targets), { sleep, report: printLine, timeoutMs: timeout });
+  const options = { sleep, report: printLine, timeoutMs: timeout };
+  const problems = (await stopWorkloads(client, wholePods("stop", targets), options)).map((one) =>
+    locatedProblem(one, []),
+  );
+  if (problems.length > 0) throw new CliError(problems, { outcome: "all other pods have stopped, and none restarts" });
 }
 
 /** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
@@ -74,6 +81,12 @@ export async function resume(scope: Scope, named: readonly Target[]): Promise<Ta
 async function start(scope: Scope, named: Target[], options: Options, words: string[]): Promise<void> {
   const started = [];
   const workloads = new Map(named.map((one) => one.owner ?? one).map((one) => [one.object.metadata.uid, one]));
+  const ended = named.find(({ object }) => words.includes(object.metadata.name) && isFinished(object));
+  if (ended !== undefined) {
+    const { name } = ended.object.metadata;
+    const fix = `\`tri run ${name}\` runs it once more`;
+    throw cliError("invalid-request", `the task ${name} has ended, and is not started again`, { fix });
+  }
   for (const target of await resume(scope, [...workloads.values()])) {
     const { name } = target.object.metadata;
     if (words.includes(name) && (target.object as Deployment).spec.replicas === 0)
@@ -85,5 +98,10 @@ async function start(scope: Scope, named: Target[], options: Options, words: str
   const timeoutMs = waitTimeout(options);
   if (timeoutMs === undefined || started.length === 0) return;
   const outcome = "the services were started";
+  const deadline = performance.now() + timeoutMs;
   await waitForServices(scope.client, started, { timeoutMs, settleMs: 0, urlsOf: () => [], outcome });
+  for (const [project, own] of Map.groupBy(started.filter(isConverted), ({ object }) => object.metadata.namespace!)) {
+    const names = own.map(({ object }) => object.metadata.name);
+    await waitForSites(scope.client, project, names, deadline - performance.now());
+  }
 }

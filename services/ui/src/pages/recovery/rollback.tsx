@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { checkRollbackImages, planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
+import { checkRollbackImages, migrationRisk, planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
 import { readImages } from "../../api/images.ts";
 import { api } from "../../api/operations.ts";
 import { release } from "../../api/release.ts";
@@ -23,6 +23,7 @@ export function Rollback({ name, revision, onClose }: { name: string; revision: 
     staleTime: Infinity,
     gcTime: 0,
   });
+  const risk = plan && migrationRisk(plan.deployed.revisions, revision);
   return (
     <Confirm
       wide
@@ -33,6 +34,7 @@ export function Rollback({ name, revision, onClose }: { name: string; revision: 
       run={() => release(plan!, prepare).then(() => `${name} is returning to revision ${revision}.`)}
       onClose={onClose}
     >
+      {risk && <p>{printable(risk)}</p>}
       {plan && <p>After the rollback, {printable(unrestored(plan.version))}.</p>}
       {plan ? <Review plan={plan} /> : error ? <Problems error={error} /> : <Loading />}
     </Confirm>
