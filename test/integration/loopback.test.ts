@@ -82,8 +82,8 @@ describe.each(CALLERS)("where $cause", ({ cause, prefix, hasNats }) => {
   });
 
   it("starts only the servers for the README's first command, and says how to run containers", async () => {
-    const output = await failure(`./tri up -f ${DEMO}`);
-    const repeated = await failure(`./tri up -f ${DEMO}`);
+    const output = await sh(`./tri up -f ${DEMO}`);
+    const repeated = await sh(`./tri up -f ${DEMO}`);
     for (const text of [output, repeated]) {
       expect(text).toContain(`nothing was deployed, and no container runs: ${cause}`);
       expect(text).toMatch(/is ready at.*down --purge.*root on Linux.*Docker engine/s);

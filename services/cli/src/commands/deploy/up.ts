@@ -172,7 +172,7 @@ async function run(source: Source, options: UpOptions & ApplyOptions, destinatio
     process.stdout.write(`export KUBECONFIG=${/^[\w./-]+$/.test(path) ? path : quote(path)}\n`);
     return built;
   });
-  if (omission !== undefined) throw cliError("no-containers", omission.cause, { fix: omission.fix });
+  if (omission !== undefined) progress.note(`warning: ${omission}`);
   if (!deploys) return;
   await withClient(destination.access, async (access) => {
     // Native nodes already have the images. Push anyway, to register them for nodes that join later.

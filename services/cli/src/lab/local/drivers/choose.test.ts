@@ -35,7 +35,7 @@ it("never replaces the requested driver, or that of an existing cluster", () => 
 
 it("omits containers only where no driver runs them", () => {
   const request = { ...PROJECT, mayOmitContainers: true };
-  expect(choose(request, allowing("loopback")).omission?.fix).toMatch(/--purge.*get native.*get docker/s);
+  expect(choose(request, allowing("loopback")).omission).toMatch(/--purge.*get native.*get docker/s);
   expect(choose(request, allowing("docker", "loopback")).omission).toBeUndefined();
   expect(() => choose({ ...request, existing: "loopback" }, ALL)).toThrow("the driver loopback runs none");
   expect(() => choose({ ...request, existing: "docker" }, allowing("loopback"))).toThrow("no docker");

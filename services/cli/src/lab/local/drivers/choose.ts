@@ -20,7 +20,7 @@ interface DriverChoice {
   /** Explains the choice. */
   readonly line: string;
   /** Set if the part that needs containers must be omitted. Says why, and how to run it. */
-  readonly omission?: Obstacle;
+  readonly omission?: string;
 }
 
 /** Each function returns why a driver cannot be used. It is called only if the choice depends on it. */
@@ -65,13 +65,13 @@ export function chooseDriver(request: DriverRequest, probes: DriverProbes): Driv
   if (probes.loopback() === undefined) {
     const choice = chosen("loopback", native, docker);
     if (needsContainers === undefined) return choice;
-    const cause = `nothing was deployed, and no container runs: ${native.cause}, and ${docker.cause}`;
-    const fix = [
-      `to run ${needsContainers}, delete this cluster and its data: ./tri down --purge --cluster ${cluster}`,
-      "then repeat this command with one of these:",
+    const omission = [
+      `nothing was deployed, and no container runs: ${native.cause}, and ${docker.cause}`,
+      `To run ${needsContainers}, delete this cluster and its data: ./tri down --purge --cluster ${cluster}`,
+      "Then repeat this command with one of these:",
       ...ways,
-    ].join("\n");
-    if (mayOmitContainers) return { ...choice, omission: { cause, fix } };
+    ].join("\n  ");
+    if (mayOmitContainers) return { ...choice, omission };
   }
   throw cliError(
     "no-containers",
