@@ -89,8 +89,10 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await expect(sh("tri apply $INTO")).rejects.toThrow(
       new RegExp(`while the site runs[^]*the port ${PORT} closes[^]*confirm with --yes`),
     );
-    await sh(append("docker compose", "old"));
+    await sh(`${append("docker compose", "old")}; docker compose exec -T app sh -c 'mkdir /uploads; : >/uploads/a'`);
     await serves("old\n");
+    for (const command of ["tri plan", "! tri apply"])
+      expect(await sh(`${command} $INTO 2>&1`)).toContain("outside of volumes, which do not move: /uploads\n");
     expect(await sh("tri apply $INTO --yes 2>&1")).toMatch(/before the stop[^]*s of downtime/);
     expect(await sh(RESTART_POLICY)).toBe("unless-stopped\n");
     await sh(`${append("tri", "new")}; tri apply --yes`);

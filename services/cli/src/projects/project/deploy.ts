@@ -50,6 +50,7 @@ import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { type MoveLock, lockMove } from "../move/lock.ts";
+import { fileWarnings } from "../move/old-files.ts";
 import { workingSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
@@ -153,6 +154,7 @@ export async function planDeploy(
   }
   if (manifests.length > 0 || !plan || !changesNothing(plan))
     await checkPorts(access, changes, plan !== undefined, freed);
+  for (const line of await fileWarnings(old)) options.progress.note(printable(line));
   return { changes, plan };
 }
 
