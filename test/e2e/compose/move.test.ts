@@ -93,7 +93,9 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await serves("old\n");
     for (const command of ["tri plan", "! tri apply"])
       expect(await sh(`${command} $INTO 2>&1`)).toContain("outside of volumes, which do not move: /uploads\n");
-    expect(await sh("tri apply $INTO --yes 2>&1")).toMatch(/before the stop[^]*s of downtime/);
+    const output = await sh("tri apply $INTO --yes 2>&1");
+    expect(output).toMatch(/before the stop[^]*s of downtime/);
+    expect(output).not.toContain("memory");
     expect(await sh(RESTART_POLICY)).toBe("unless-stopped\n");
     await sh(`${append("tri", "new")}; tri apply --yes`);
     await serves("old\nnew\n");

@@ -51,6 +51,7 @@ import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { type MoveLock, lockMove } from "../move/lock.ts";
 import { fileWarnings } from "../move/old-files.ts";
+import { memoryWarnings } from "../move/old-memory.ts";
 import { workingSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
@@ -154,7 +155,8 @@ export async function planDeploy(
   }
   if (manifests.length > 0 || !plan || !changesNothing(plan))
     await checkPorts(access, changes, plan !== undefined, freed);
-  for (const line of await fileWarnings(old)) options.progress.note(printable(line));
+  const risks = await Promise.all([fileWarnings(old), memoryWarnings(client, old)]);
+  for (const line of risks.flat()) options.progress.note(printable(line));
   return { changes, plan };
 }
 
