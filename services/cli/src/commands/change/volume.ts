@@ -21,6 +21,7 @@ import { createClaim, findVolume } from "../../projects/volumes/resolve.ts";
 import { describeSnapshots, movedClaims } from "../../projects/volumes/restore.ts";
 import { annotate, exportVolume, importVolume } from "../../projects/volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
+import { collect } from "../options/cluster-option.ts";
 import { confirmRestore, confirmUnless } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
@@ -48,6 +49,7 @@ interface ImportOptions extends ScopeOptions {
 
 interface ExportOptions extends ScopeOptions {
   readonly all?: boolean;
+  readonly skip?: string[];
   readonly replace?: boolean;
   readonly yes?: boolean;
 }
@@ -175,10 +177,11 @@ function exportCommand(): Command {
     .argument("[destination]", "a folder, FILE.tar, FILE.tar.gz, - for stdout, or docker:NAME")
     .option("--all", "take the project of this folder down, and copy all its volumes to Docker Compose")
     .option("--replace", "with --all, overwrite the data that Docker has")
+    .option("--skip <volume>", "with --all, do not copy this volume; repeatable", collect)
     .option("-y, --yes", "do not prompt for confirmation");
   return withScope(command).action((word: string | undefined, to: string | undefined, options: ExportOptions) =>
     withClient(options, async (access) => {
-      const { all, replace, yes } = options;
+      const { all, replace, skip, yes } = options;
       if (all && word === undefined) {
         const project = selectedNamespace(access, options);
         if (project !== currentProject())
@@ -188,12 +191,13 @@ function exportCommand(): Command {
         return moveOut(access, project, {
           readProject: (named) => readProject([], { named, secrets: "unknown" }),
           replace,
+          skip,
           confirm: confirmUnless(yes),
           progress: createProgress(),
         });
       }
-      if (all || replace || word === undefined || to === undefined)
-        throw cliError("usage", "an export needs either a volume and a destination, or --all [--replace]");
+      if (all || replace || skip || word === undefined || to === undefined)
+        throw cliError("usage", "an export needs either a volume and a destination, or --all [--replace] [--skip VOLUME]");
       const destination = await openDestination(to);
       const volume = await findVolume(access, word, options);
       const bytes = await exportVolume(volume, destination, createProgress());

@@ -33,10 +33,9 @@ it.each([
   const access = { client: { resource: () => ({ list: async () => CLAIMS }) } } as unknown as Access;
   const mounts = [{ type, source, target: "/mnt", isWritable: mode === "rw" }];
   const containers = [{ labels: LABELS, mounts } as unknown as DockerContainer];
-  const note = vi.fn<(text: string) => void>();
-  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], containers, { note } as never);
+  const { copies, missing } = await planCopies(access, "shop", [WORKLOAD as KubeObject], containers, {} as never);
   expect(copies.map(({ data }) => data.source)).toEqual(isCopied ? [source] : []);
-  expect(note).toHaveBeenCalledTimes(isCopied ? 0 : 1);
+  expect(missing).toEqual(isCopied ? [] : ["data"]);
 });
 
 it.each([
@@ -52,6 +51,6 @@ it.each([
     { type: "bind", source: "/srv/shop/data/uploads", target: "/mnt", isWritable: true },
   ];
   const containers = [{ labels: LABELS, mounts } as unknown as DockerContainer];
-  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], containers, { note() {} } as never);
+  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], containers, {} as never);
   expect(copies).toHaveLength(isCopied ? 1 : 0);
 });

@@ -36,6 +36,8 @@ interface MoveOutOptions {
   /** Reads the caller's compose file, with the profiles of these services. */
   readonly readProject: (services: readonly string[]) => Project;
   readonly replace?: boolean | undefined;
+  /** The volumes that are not copied. */
+  readonly skip?: readonly string[] | undefined;
   readonly confirm: (consequence: string) => Promise<void>;
   readonly progress: Progress;
 }
@@ -69,7 +71,8 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   const containers = containersOf(project, state);
   checkMountedFolders(containers, namesLostUnderDocker(members, containers));
   const file = options.readProject(containers.map((one) => labelOf(one, "service")));
-  const { copies, missing } = await planCopies(access, project, members, withMovedMounts(containers, file), progress);
+  const { copies, missing } = await planCopies(access, project, members, withMovedMounts(containers, file), options);
+  if (missing.length > 0) throw withoutPlace(project, missing);
   if (copies.length > 0) {
     await using shell = await openDockerShell();
     for (const { claim, data } of copies) {
@@ -88,17 +91,19 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   await lock.check();
   // On one machine, Compose needs the published ports.
   await removeServices(client, project, members);
-  if (missing.length > 0)
-    throw cliError(
-      "copy-failed",
-      `${project} is down on the cluster, but Docker lacks the data of ${missing.join(", ")}`,
-      {
-        fix: "run `tri volume export VOLUME FOLDER` for each, put its files in place, and run `docker compose up -d`",
-      },
-    );
   const [first] = containers;
   const folder = printable(first ? labelOf(first, "project.working_dir") : ".");
   printLine(`${project} is down on the cluster, which keeps its volumes; run \`docker compose up -d\` in ${folder}`);
+}
+
+function withoutPlace(project: string, volumes: readonly string[]): Error {
+  const skip = volumes.map((name) => `--skip ${name}`).join(" ");
+  return cliError("conflict", `Docker has no place for the data of ${volumes.join(", ")}, so nothing was stopped`, {
+    fix: [
+      `to copy it by hand, run \`tri stop -p ${project}\` and \`tri volume export VOLUME FOLDER\`, and put the files in place;`,
+      `then, or to leave without this data, run this command again with ${skip}`,
+    ].join("\n"),
+  });
 }
 
 /** Replaces no folder until all have arrived. Starts the services again after a failure. */
@@ -164,14 +169,18 @@ export async function planCopies(
   namespace: string,
   members: readonly KubeObject[],
   containers: readonly DockerContainer[],
-  progress: Progress,
+  { progress, skip = [] }: Pick<MoveOutOptions, "progress" | "skip">,
 ): Promise<{ copies: Copy[]; missing: string[] }> {
   const { client } = access;
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  const unknown = skip.find((name) => !items.some(({ metadata }) => metadata.name === name));
+  if (unknown !== undefined)
+    throw cliError("not-found", `${namespace} has no volume "${unknown}"`, { fix: "see `tri volume ls`" });
+  const wanted = items.filter(({ metadata }) => !skip.includes(metadata.name));
   const specs = members.map((one) => podSpecOf(withoutMembers(one)));
   const isSameMachine = !isRemoteEngine() && (await findMachine(access)) !== undefined;
   const missing: string[] = [];
-  const copies = items.flatMap(({ metadata: { name, annotations = {} }, spec }) => {
+  const copies = wanted.flatMap(({ metadata: { name, annotations = {} }, spec }) => {
     const sources = (annotations[VOLUME_ANNOTATIONS.source] ?? "").split("\n");
     if (!spec.volumeName || annotations[VOLUME_ANNOTATIONS.nfs] || sources.includes(ORPHANED_VOLUME)) return [];
     const named = sources.flatMap((one) => /^(?:volume|docker):(.+)/.exec(one)?.[1] ?? []);
@@ -188,8 +197,8 @@ export async function planCopies(
       });
     }
     if (isFound && mayReplace(data, containers)) return { claim: { client, namespace, name }, data };
-    progress.note(`warning: volume ${name} is not copied; \`tri volume export ${name} FOLDER\` saves it`);
     if (mounts.length > 0 && !sources[0]!.startsWith("configuration:")) missing.push(name);
+    else progress.note(`warning: volume ${name} is not copied; \`tri volume export ${name} FOLDER\` saves it`);
     return [];
   });
   return { copies, missing };

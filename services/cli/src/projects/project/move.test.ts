@@ -1,7 +1,7 @@
 /** The decisions of a move in either direction, with stand-ins for Docker and for the copies. */
 import { loadProject } from "@trireme/compose";
 import { MOVE_STATE, STOPPED, VOLUME_ANNOTATIONS } from "@trireme/contracts";
-import { listMembers, startStopped } from "@trireme/release";
+import { listMembers, startStopped, stopWorkloads } from "@trireme/release";
 import { beforeEach, expect, it, vi } from "vitest";
 import { openDockerShell } from "../move/docker-shell.ts";
 import { lockMove } from "../move/lock.ts";
@@ -85,7 +85,7 @@ function runUntilStopped(): void {
   });
 }
 
-function leave(replace = true, services = "web: { image: web, volumes: [./data:/data] }"): Promise<void> {
+function leave(options = {}, services = "web: { image: web, volumes: [./data:/data] }"): Promise<void> {
   const client = clientWith({ [VOLUME_ANNOTATIONS.source]: "folder:./data" });
   const content = Buffer.from(`services: { ${services} }`);
   const info = { type: "file", bytes: content.length, mode: 0o644, uid: 0, gid: 0 } as const;
@@ -96,7 +96,8 @@ function leave(replace = true, services = "web: { image: web, volumes: [./data:/
     stat: (path: string) => (paths.includes(path) ? info : undefined),
   };
   const readProject = () => loadProject({ paths, files, environment: new Map() });
-  return moveOut({ client } as never, "shop", { readProject, replace, confirm: vi.fn(), progress } as never);
+  const all = { readProject, replace: true, confirm: vi.fn(), progress, ...options };
+  return moveOut({ client } as never, "shop", all as never);
 }
 
 function stopped(name: string, uid: string): object {
@@ -180,17 +181,27 @@ it.each([
 });
 
 it("replaces Docker's data only on request, and then marks the cluster's", async () => {
-  await expect(leave(false)).rejects.toThrow("already has data");
+  await expect(leave({ replace: false })).rejects.toThrow("already has data");
   expect(hasSwitched()).toBe(false);
   await leave();
   expect(hasSwitched()).toBe(true);
   expect(markMove).toHaveBeenCalledWith(expect.anything(), "unconfirmed", expect.anything());
 });
 
-it("never replaces the project's folder, and fails for the lack of its data", async () => {
+it("never replaces the project's folder, and refuses before it stops a service", async () => {
   setContainer({ source: "/srv/shop" });
-  await expect(leave()).rejects.toThrow("Docker lacks the data of data");
+  await expect(leave()).rejects.toThrow("Docker has no place for the data of data");
   expect(hasSwitched()).toBe(false);
+  expect(stopWorkloads).not.toHaveBeenCalled();
+  expect(removeServices).not.toHaveBeenCalled();
+});
+
+it.each(["/srv/shop", "/srv/shop/data"])("leaves without the volume of %s if it is skipped", async (source) => {
+  setContainer({ source });
+  await expect(leave({ skip: ["date"] })).rejects.toThrow('shop has no volume "date"');
+  await leave({ skip: ["data"] });
+  expect(hasSwitched()).toBe(false);
+  expect(removeServices).toHaveBeenCalledOnce();
 });
 
 const SOCKET = "/var/run/docker.sock";
@@ -205,7 +216,7 @@ it.each([
   ["a folder of a service that the file lacks", "/srv/shop/data", "api: { image: api, volumes: [./data:/data] }"],
 ])("lets no pod's mount select %s as a destination", async (_, source, services) => {
   setContainer({ source });
-  await expect(leave(true, services)).rejects.toThrow("no Docker container of shop mounts the counterpart");
+  await expect(leave({}, services)).rejects.toThrow("no Docker container of shop mounts the counterpart");
   expect(run).not.toHaveBeenCalled();
 });
 
