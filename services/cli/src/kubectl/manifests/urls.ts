@@ -197,6 +197,7 @@ async function probeBehindNat(
 export async function probe(
   { scheme, host, path = "/" }: PublishedUrl,
   { address, port }: Endpoint,
+  timeoutMs = REQUEST_TIMEOUT_MS,
 ): Promise<Answer | undefined> {
   if (!scheme.startsWith("http")) return { scheme };
   return new Promise((resolve) => {
@@ -205,7 +206,7 @@ export async function probe(
       port,
       path: encodeURI(path),
       headers: { host: host ?? address },
-      timeout: REQUEST_TIMEOUT_MS,
+      timeout: timeoutMs,
       agent: false,
     };
     // Skip verification: without an issuer, the proxy serves its default certificate.

@@ -5,30 +5,37 @@ import { NGINX_PREFIX, type PublishedUrl, urlsOf } from "@trireme/contracts";
 import { GRADE, type Site, addressOf, gradeOf, sitesOf } from "@trireme/health";
 import { probe } from "../../kubectl/manifests/urls.ts";
 import { CliError } from "../../shared/errors/problem.ts";
-import type { Progress } from "../../shared/progress.ts";
 import { type DockerContainer, remoteEngine } from "../volumes/docker.ts";
 
-/** Returns the value of `spec.workingSites`, and warns of each site that it lacks. Throws if one would lose its password. */
-export async function workingSites(
-  objects: readonly KubeObject[],
-  old: readonly DockerContainer[],
-  progress: Progress,
-): Promise<string[]> {
+/** As long as the check of a release waits. A slower site would fail that check in any case. */
+const TIMEOUT_MS = 5_000;
+
+interface OldSites {
+  /** The value of `spec.workingSites`. */
+  readonly working: string[];
+  /** A sentence for each site that a move cannot check. */
+  readonly unchecked: string[];
+}
+
+/** Requests the sites of `objects` on Docker's machine. Throws if one would lose its password. */
+export async function readOldSites(objects: readonly KubeObject[], old: readonly DockerContainer[]): Promise<OldSites> {
   const address = URL.parse(remoteEngine() ?? "")?.hostname.replaceAll(/[[\]]/g, "") ?? "127.0.0.1";
-  await checkPasswords(objects, async (url) => (await probe(url, { address, port: url.port }))?.asksForPassword);
+  const request = (url: PublishedUrl) => probe(url, { address, port: url.port }, TIMEOUT_MS);
+  await checkPasswords(objects, async (url) => (await request(url))?.asksForPassword);
   const ports = old.flatMap((one) => one.ports);
-  const check = async (site: Site): Promise<string[]> => {
+  const check = async (site: Site): Promise<{ working?: string; unchecked?: string }> => {
     const url = candidatesOf(site).find(({ port }) => ports.includes(port));
-    const { scheme = "http", status = 0 } = (url && (await probe(url, { address, port: url.port }))) ?? {};
-    if (gradeOf(status) > GRADE.error) return [addressOf(site)];
-    const reason = status === 0 ? "does not respond" : `responds with ${status}`;
-    if (scheme.startsWith("http"))
-      progress.note(
-        `warning: the move does not check ${addressOf(site)}, which ${reason} on Docker's machine ${address}`,
-      );
-    return [];
+    const { scheme = "http", status = 0 } = (url && (await request(url))) ?? {};
+    if (gradeOf(status) > GRADE.error) return { working: addressOf(site) };
+    if (!scheme.startsWith("http")) return {};
+    const reason = status === 0 ? "no response" : `the status ${status}`;
+    return { unchecked: `The move does not check ${addressOf(site)}, which gave ${reason} on Docker's machine ${address}.` };
   };
-  return (await Promise.all(sitesOf(objects).map(check))).flat();
+  const results = await Promise.all(sitesOf(objects).map(check));
+  return {
+    working: results.flatMap(({ working }) => working ?? []),
+    unchecked: results.flatMap(({ unchecked }) => unchecked ?? []),
+  };
 }
 
 /** Throws if a host requires a password under Docker, and has none in `objects`. Its proxy may be outside the project. */

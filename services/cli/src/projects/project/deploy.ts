@@ -52,7 +52,7 @@ import { localClusterOf } from "../../lab/local/api.ts";
 import { type MoveLock, lockMove } from "../move/lock.ts";
 import { fileWarnings } from "../move/old-files.ts";
 import { memoryWarnings } from "../move/old-memory.ts";
-import { workingSites } from "../move/old-sites.ts";
+import { readOldSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
 import type { DockerContainer } from "../volumes/docker.ts";
@@ -179,7 +179,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const released = resultsOf(changes.filter(isProjectChange));
   if (plan !== undefined) {
     const { conversion, version } = plan;
-    const { spec, postponed } = prepared!;
+    const { spec, postponed, uncheckedSites } = prepared!;
     const isMove = Boolean(desired.old?.length);
     const release = async (): Promise<() => Promise<void>> => {
       using _state = announceOnInterrupt(
@@ -198,6 +198,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
         plan,
         changes,
         fills: postponed,
+        uncheckedSites,
         isLocal: localClusterOf(access) !== undefined,
         timeoutMs: spec.timeoutSeconds * 1000,
         progress,
@@ -277,6 +278,7 @@ async function prepareRelease(
   await lock?.check();
   const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress, postponed);
   await lock?.check();
+  const sites = old.length > 0 ? await readOldSites(plan.version.objects, old) : undefined;
   const spec = {
     ...specOf(plan, randomUUID()),
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
@@ -284,9 +286,9 @@ async function prepareRelease(
     ...((options.backup === false || (old.length > 0 && hasOnlyMovedData(changes, postponed))) && { skipBackup: true }),
     readOnlyFolders,
     restartServices,
-    ...(old.length > 0 && { workingSites: await workingSites(plan.version.objects, old, options.progress) }),
+    ...(sites && { workingSites: sites.working }),
   };
-  return { spec, postponed };
+  return { spec, postponed, uncheckedSites: sites?.unchecked ?? [] };
 }
 
 async function exportRelease(

@@ -34,6 +34,8 @@ interface Move extends Pick<Cutover, "checkLock" | "release"> {
   readonly changes: readonly Change[];
   /** The copies of the data that the containers use. */
   readonly fills: readonly Fill[];
+  /** A sentence for each site whose failure on the cluster would not fail the move. */
+  readonly uncheckedSites?: readonly string[];
   /** Whether the cluster is a local one. */
   readonly isLocal: boolean;
   readonly timeoutMs: number;
@@ -62,7 +64,7 @@ export function hasOnlyMovedData(changes: readonly Change[], fills: readonly Fil
 }
 
 export async function moveIn(client: ApiClient, move: Move): Promise<void> {
-  const { changes, fills, plan, progress } = move;
+  const { changes, fills, plan, progress, uncheckedSites = [] } = move;
   const { name, objects } = plan.version;
   const read = async (): Promise<DockerContainer[]> => containersOf(name, await readDocker());
   const planned = runningAmong(await read());
@@ -78,7 +80,8 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   await move.confirm(
     `${describeMove(name, names, ahead.fills, late)} ` +
       (move.isLocal ? `${closingPorts(planned)} ` : "") +
-      "If they are only for development, use --no-import instead.",
+      "If they are only for development, use --no-import instead." +
+      uncheckedSites.map((line) => ` ${printable(line)}`).join(""),
   );
   const lostNames = namesLostOnCluster(await readRunning(name), objects.map(podSpecOf));
   const rests = await ahead.copy(changes, lostNames, move.checkLock).catch((cause: unknown) => {
@@ -106,6 +109,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     sharesFiles,
   });
   printLine(`${name} has moved, with ${((performance.now() - start) / 1000).toFixed(1)} s of downtime`);
+  for (const line of uncheckedSites) progress.note(printable(`warning: ${line} Check it yourself now.`));
   if (move.isLocal) progress.note(`warning: ${closingPorts(planned)}`);
   else progress.note("if the cluster has another address than the old machine, change your DNS records now");
   if (sharesFiles) progress.note(SHARED_FILES);

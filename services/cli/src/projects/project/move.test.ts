@@ -161,6 +161,17 @@ it("names the ports that close before it asks to move into a local cluster", asy
   expect(confirm).toHaveBeenCalledWith(expect.stringContaining("the ports 80, 443 close to other machines"));
 });
 
+it("names a site that it cannot check in its question, and again at its end", async () => {
+  const uncheckedSites = ["The move does not check a.test/."];
+  runUntilStopped();
+  const confirm = vi.fn().mockRejectedValueOnce(new Error("declined"));
+  await expect(enter(confirm, { uncheckedSites })).rejects.toThrow("declined");
+  expect(confirm).toHaveBeenCalledWith(expect.stringContaining("does not check a.test/"));
+  expect(docker).not.toHaveBeenCalled();
+  await enter(confirm, { uncheckedSites });
+  expect(progress.note).toHaveBeenCalledWith(expect.stringContaining("a.test/. Check it yourself"));
+});
+
 it.each([true, false])(
   "warns of `docker compose up` unless the folder in place is read-only: %s",
   async (isReadOnly) => {
