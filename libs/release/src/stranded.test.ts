@@ -1,7 +1,8 @@
-import type { KubeObject, Pod } from "@trireme/api";
+import { type KubeObject, type Pod, podTemplateOf } from "@trireme/api";
 import { DEPENDS_ON, FENCING, REPLICATED_CLAIM, SINGLETON, STANDBYS_LABEL } from "@trireme/contracts";
 import { inLinearTime } from "@trireme/fixtures";
 import { expect, it } from "vitest";
+import { converted } from "../testing/projects.ts";
 import { nodeDownProblems, nodeDownWarnings, oneOffProblems, removalProblems, strandedWorkloads } from "./stranded.ts";
 
 const READY = { type: "Ready", status: "True" };
@@ -70,6 +71,18 @@ it("refuses new pods of a stranded service, and of those that would wait for it"
   expect(refused(withCache(NODELESS), updates, {})).toEqual(["cache", "api", "web"]);
   expect(refused(withCache(READY), [], { restarted: ["cache", "web"] })).toEqual(["cache"]);
   expect(refused(withCache(READY), [{ ...update(cache), after: cache }, update(workload("api"))], {})).toEqual([]);
+});
+
+it.each([
+  [false, ["api"]],
+  [true, []],
+])("releases the dependents of a Redis on a lost node only if it is a cache: %s", (isCache, names) => {
+  const { objects } = converted(`services: { cache: { image: redis, x-trireme: { cache: ${isCache} } } }`);
+  const redis = objects.find(podTemplateOf)!;
+  const { metadata, spec } = podTemplateOf(redis)!;
+  const lost = pod("cache", LOST, spec, metadata!.annotations, redis.kind!.replace("Deployment", "ReplicaSet"));
+  lost.metadata.labels = metadata!.labels!;
+  expect(refused({ members: [redis, api], pods: [lost, pod("api", READY)] }, [update(api)], {})).toEqual(names);
 });
 
 it("recognizes a node that was shut down by the volume that a new pod waits for", () => {

@@ -20,6 +20,9 @@ const programOf = (source: Value): string => baseName(repositoryOf(source.get("i
 export const isDatabase = (source: Value): boolean =>
   isDatabaseImage(source.get("image")?.text) || standbysOf(source) > 0;
 
+/** Whether a service may lose its data at any time, although its image is that of a database or has a `VOLUME`. */
+export const isCache = (source: Value): boolean => source.isTrue("x-trireme.cache");
+
 /** Returns the number of a service's standbys, which is 0 without the key. */
 export function standbysOf(source: Value): number {
   const given = source.given("x-trireme.standbys");

@@ -30,7 +30,7 @@ import { awaitedConditions, edgesOf, isReplicated, isScheduled, replicasOf } fro
 import { isProxied, knownPorts } from "./discovery.ts";
 import { isSecretVariable, variablesOf } from "./environment.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
-import { isDatabase } from "./images.ts";
+import { isCache, isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
 import { type Port, containerPorts } from "./ports.ts";
 import { autoscalerSpec } from "./scaling/autoscaler.ts";
@@ -73,7 +73,7 @@ function isServer(context: Context, service: Service): boolean {
 export function kindOf(context: Context, service: Service): WorkloadKind {
   const { pod, source } = service;
   if (pod.standbys) return "StatefulSet";
-  const isStateful = writesAlone(context, service) || (isDatabase(source) && !mayOverlap(service));
+  const isStateful = writesAlone(context, service) || (isDatabase(source) && !isCache(source) && !mayOverlap(service));
   // Use a Deployment if a host name is set, because a StatefulSet of Kubernetes would override it.
   return declaredKind(context, service) ?? (isStateful && !pod.spec.hostname ? "StatefulSet" : "Deployment");
 }
@@ -212,6 +212,7 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     context.warnings.add(
       `${service.key} stops first despite start-first: two servers on one volume corrupt a database`,
     );
+  if (isCache(source)) checkCache(context, service, kind);
   const autoscale = kind === "Job" || kind === "DaemonSet" ? undefined : source.get("x-trireme.autoscale");
   const autoscaler = autoscale && autoscalerSpec(context, service, kind, autoscale);
   const writers = writersOf(context, service, kind);
@@ -243,6 +244,14 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
       ...(sharing && { annotations: sharing }),
       spec: autoscaler,
     });
+}
+
+/** Fails if the pod of a cache would wait for a node that is down. */
+function checkCache(context: Context, { key, pod, source }: Service, kind: WorkloadKind): void {
+  const cache = source.require("x-trireme.cache");
+  if (ownsData(context, pod, []))
+    cache.fail(`${key} writes a volume, which ties it to one node`, "remove the volume from the service, or this key");
+  if (kind === "StatefulSet") cache.fail("a StatefulSet waits for its node", "remove x-trireme.kind, or this key");
 }
 
 function cronJobSpec(source: Value, spec: object): object {
@@ -317,7 +326,8 @@ function serverSpec(context: Context, service: Service, kind: WorkloadKind): obj
   const seconds = (key: string): number | undefined => source.given(`deploy.update_config.${key}`)?.seconds();
   const monitor = seconds("monitor") ?? OBSERVATION_SECONDS;
   pod.annotations[WARM_UP_SECONDS] = String(monitor);
-  const isExclusive = ownsNode(pod) || (writesAlone(context, service) && !isReplicated(source));
+  // Of two caches behind one name, each would miss the invalidations that the other receives.
+  const isExclusive = ownsNode(pod) || ((writesAlone(context, service) || isCache(source)) && !isReplicated(source));
   const isSingleton = kind === "Deployment" && !isExclusive && isSingleWorker(context, service);
   if (isSingleton) pod.annotations[SINGLETON] = "true";
   return {

@@ -213,6 +213,7 @@ export const SERVICE = object({
     ...all("schedule timezone", honoured("CronJob")),
     balancing: honoured("how connections are distributed among the pods"),
     writers: honoured("one or many pods on its volumes"),
+    cache: honoured("the service keeps no data, and starts empty on another node if its own is lost"),
     standbys: honoured("copies of PostgreSQL on other nodes, one of which takes over"),
     host: honoured("Ingress", words),
     ...all("port https", honoured("Ingress")),

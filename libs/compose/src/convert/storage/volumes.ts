@@ -11,6 +11,7 @@ import { type Claim, type Context, type Service, annotationsOf, assign, quantity
 import { awaitedConditions, isReplicated, isScheduled, replicasOf } from "../dependencies.ts";
 import type { MountPoint } from "../existing.ts";
 import { deviceMounts } from "../host.ts";
+import { isCache } from "../images.ts";
 import { type Seed, TOOLS_VOLUME, populateVolumes } from "./populate.ts";
 import { addVolume, fileMode, fileMounts, isExternal, objectName } from "../stored-files.ts";
 import { borrowedFolder, isGivenTo } from "./borrowed.ts";
@@ -43,6 +44,7 @@ const KNOWN_VOLUMES: Readonly<Record<string, readonly string[]>> = {
 };
 
 function imageVolumes({ image, source }: Service): readonly string[] {
+  if (isCache(source)) return [];
   if (image !== undefined) return image.volumes;
   const name = source.get("build") ? "" : (source.get("image")?.text ?? "");
   const program = baseName(repositoryOf(name));
