@@ -1,7 +1,7 @@
 /** `add --replace`: recovers and removes a lost machine, and joins another in its place. */
-import type { ConfigMap, Node, NodeRecovery, StatefulSet } from "@trireme/api";
+import type { ConfigMap, Node, NodeRecovery, PersistentVolume, StatefulSet } from "@trireme/api";
 import { hasCode, ignoring, pollUntil } from "@trireme/base";
-import { replicatedClaimOf } from "@trireme/contracts";
+import { claimKeyOf, generationOf, replicatedClaimOf } from "@trireme/contracts";
 import type { HostRole } from "@trireme/pki";
 import { problemsOf } from "../../shared/errors/classify.ts";
 import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
@@ -24,6 +24,8 @@ type Confirm = (consequence: string) => Promise<void>;
 interface Legacy {
   readonly role: HostRole;
   readonly labels: Readonly<Record<string, string>>;
+  /** The databases that lack a member without the lost machine, as `NAMESPACE/CLAIM`. */
+  readonly databases: readonly string[];
   /** The destination of the new machine, once the old one is removed. A member of the same name is then the new one. */
   readonly successor?: string | undefined;
   /** The problems of the recovery, which the command reports at its end. */
@@ -79,7 +81,10 @@ export async function planReplacement(
     return { name, member: undefined, plan: undefined, legacy: stored, target: { ...target, role: stored.role } };
   if (member !== undefined) await refuseResponding(session, cluster, member);
   else if (stored === undefined) await requireRecovered(server, cluster, name);
-  const legacy = member ? await legacyOf(server, member) : (stored ?? { role: target.role, labels: {} });
+  const inherited = member ? await legacyOf(server, member) : (stored ?? { role: target.role, labels: {} });
+  // An interrupted recovery may have moved some members already.
+  const databases = new Set([...(stored?.databases ?? []), ...(await affectedDatabases(server, name))]);
+  const legacy = { ...inherited, databases: [...databases] };
   return { name, member, plan: await readPlan(server, name), legacy, target: { ...target, role: legacy.role } };
 }
 
@@ -113,8 +118,16 @@ async function requireRecovered(server: Remote, { members }: OpenCluster, name: 
   throw cliError("not-found", message, { fix: "use one of these names, or omit --replace if it is removed already" });
 }
 
+/** Returns the claims of the databases that have a member on the node, or one without a node, as after its recovery. */
+async function affectedDatabases(server: Remote, node: string): Promise<string[]> {
+  const volumes = await list<PersistentVolume>(server, "persistentvolumes");
+  return volumes
+    .filter((volume) => generationOf(volume)?.members.some((place) => place === null || place.node === node))
+    .map(claimKeyOf);
+}
+
 /** Labels with a prefix describe the machine itself, and are set by its agent, its provider or a storage driver. */
-async function legacyOf(server: Remote, { name, role }: Member): Promise<Legacy> {
+async function legacyOf(server: Remote, { name, role }: Member): Promise<Pick<Legacy, "labels" | "role">> {
   const [node] = await list<Node>(server, "nodes", `--field-selector=metadata.name=${name}`);
   const labels = Object.entries(node?.metadata.labels ?? {}).filter(([key]) => !key.includes("/"));
   return { role, labels: Object.fromEntries(labels) };
@@ -143,19 +156,20 @@ export async function removeLost(
   return problems;
 }
 
-/** Labels the new node, and waits until each database has all its standbys. Returns a problem for each that has not. */
+/** Labels the new node, and waits for the standbys of the affected databases. Returns a problem for each that lacks one. */
 export async function finishReplacement(
   { progress }: Session,
   server: Remote,
-  { legacy: { labels }, name }: Replacement,
+  { legacy: { databases, labels }, name }: Replacement,
   successor: string,
 ): Promise<Problem[]> {
   if (Object.keys(labels).length > 0)
     await applyObjects(server, [{ apiVersion: "v1", kind: "Node", metadata: { name: successor, labels } }]);
   let lacking: StatefulSet[] = [];
   const areComplete = async (): Promise<boolean> => {
-    const databases = (await list<StatefulSet>(server, "statefulsets", "-A")).filter(replicatedClaimOf);
-    lacking = databases.filter(({ spec, status }) => (status?.readyReplicas ?? 0) < (spec.replicas ?? 1));
+    const all = await list<StatefulSet>(server, "statefulsets", "-A");
+    const affected = all.filter((one) => databases.includes(`${one.metadata.namespace}/${replicatedClaimOf(one)}`));
+    lacking = affected.filter(({ spec, status }) => (status?.readyReplicas ?? 0) < (spec.replicas ?? 1));
     return lacking.length === 0;
   };
   await progress.step("standbys ready", () => pollUntil(areComplete, STANDBY_WAIT));
@@ -176,10 +190,11 @@ async function readLegacy(server: Remote, name: string): Promise<Legacy | undefi
   const selector = `--field-selector=metadata.name=${legacyName(name)}`;
   const [stored] = await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, selector);
   if (stored === undefined) return undefined;
-  const { labels = "{}", role, successor, unrestored = "[]" } = stored.data ?? {};
+  const { databases = "[]", labels = "{}", role, successor, unrestored = "[]" } = stored.data ?? {};
   return {
     role: role === "node" ? role : "server",
     labels: JSON.parse(labels) as Legacy["labels"],
+    databases: JSON.parse(databases) as string[],
     successor,
     unrestored: JSON.parse(unrestored) as Problem[],
   };
@@ -190,6 +205,7 @@ function writeLegacy(server: Remote, name: string, legacy: Legacy): Promise<void
   const data = {
     ...legacy,
     labels: JSON.stringify(legacy.labels),
+    databases: JSON.stringify(legacy.databases),
     unrestored: JSON.stringify(legacy.unrestored ?? []),
   };
   return applyObjects(server, [{ apiVersion: "v1", kind: "ConfigMap", metadata, data }]);
