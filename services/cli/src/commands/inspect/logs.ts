@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { COMPLETED, PODS, type Pod, containersOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { type LogLine, type PodQuery, REQUEST_LOG } from "@trireme/history";
-import { isOnLostNode, isStopped } from "@trireme/contracts";
+import { isStopped } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration, parseMoment } from "../../shared/access/duration.ts";
 import { painter, plainLine } from "../../shared/colour.ts";
@@ -14,7 +14,7 @@ import { type Scope, namespacesOf } from "../../kubectl/objects/scope.ts";
 import { type ContainerRef, defaultContainer, statusOfContainer } from "../../kubectl/pods/containers.ts";
 import { runReader } from "../../kubectl/pods/earlier-runs.ts";
 import { literalOf, searchLogs } from "../../kubectl/pods/log-search.ts";
-import { LogFollower, type LogRequest, instanceOf, printLogs } from "../../kubectl/pods/logs.ts";
+import { LogFollower, type LogRequest, instanceOf, omitUnreachable, printLogs } from "../../kubectl/pods/logs.ts";
 import { podQueryOf, resolvePresentAndPast } from "../../kubectl/pods/past-pods.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -212,7 +212,7 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
     const readable = refs.filter((ref) => (previous ? statusOfContainer(ref)?.lastState?.terminated : instanceOf(ref)));
     const main = refs.filter(({ pod, container }) => pod.spec.containers.some(({ name }) => name === container));
     // If no container has a log, the server's error gives the reason.
-    return printLogs(request, readable.length > 0 ? omitLost(readable) : [...main, ...refs].slice(0, 1));
+    return printLogs(request, readable.length > 0 ? await omitUnreachable(scope.client, readable) : [...main, ...refs].slice(0, 1));
   }
   const follower = new LogFollower(
     request,
@@ -230,20 +230,6 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
     return follow(scope.client.resource<Pod>(PODS, namespace), scope.selectors, onChange, listed);
   });
   await Promise.race([follower.done, ...watches]);
-}
-
-/** Omits the containers on nodes that are down, and prints a note for each pod. Throws if there are no others. */
-function omitLost(refs: readonly ContainerRef[]): readonly ContainerRef[] {
-  const reachable = refs.filter(({ pod }) => !isOnLostNode(pod));
-  if (reachable.length === 0) {
-    const { metadata, spec } = refs[0]!.pod;
-    throw cliError("node-down", `the log of ${metadata.name} is on node ${spec.nodeName}, which is down`, {
-      fix: `start ${spec.nodeName}`,
-    });
-  }
-  for (const { metadata, spec } of new Set(refs.map(({ pod }) => pod).filter(isOnLostNode)))
-    printNote(`The log of ${metadata.name} is missing: node ${spec.nodeName} is down.`);
-  return reachable;
 }
 
 function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]): LogRequest["printerFor"] {

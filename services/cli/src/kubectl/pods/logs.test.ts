@@ -1,8 +1,9 @@
 import type { Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import type { RawResponse } from "@trireme/client";
 import { expect, it } from "vitest";
 import type { ContainerRef } from "./containers.ts";
-import { LogFollower, type LogRequest, printLogs } from "./logs.ts";
+import { LogFollower, type LogRequest, omitUnreachable, printLogs } from "./logs.ts";
 
 function exited(name: string, containerID = "1", phase = "Succeeded"): ContainerRef {
   const status = { phase, containerStatuses: [{ name: "app", containerID, state: { terminated: { exitCode: 0 } } }] };
@@ -36,6 +37,23 @@ it("merges logs by time, and reports a failure after the other logs", async () =
   const { request, printed } = serve([1, 4], [new Error("node down")], [2, 3, 5]);
   await expect(printLogs(request, [exited("a"), exited("b"), exited("c")])).rejects.toThrow("node down");
   expect(printed).toEqual(["a1", "c2", "c3", "a4", "c5"]);
+});
+
+it("tries the log of a node that counts as lost, and omits it only if the node does not respond", async () => {
+  const [overloaded, dead, silent] = ["overloaded", "dead", "silent"].map((nodeName) => {
+    const ref = exited(nodeName);
+    ref.pod.spec = { nodeName, containers: [] };
+    ref.pod.status!.conditions = [{ type: "Ready", status: "False", reason: "NodeNotReady" }];
+    return ref;
+  });
+  async function raw(_method: string, path: string): Promise<RawResponse> {
+    if (path.includes("silent")) throw new TriremeError("Timeout", "no response");
+    return { status: path.includes("overloaded") ? 200 : 503 } as RawResponse;
+  }
+  const usual = exited("usual");
+  expect(await omitUnreachable({ raw }, [usual, overloaded!, dead!, silent!])).toEqual([usual, overloaded]);
+  expect(await omitUnreachable({ raw }, [overloaded!])).toEqual([overloaded]);
+  await expect(omitUnreachable({ raw }, [dead!])).rejects.toThrow("is on node dead, which is down");
 });
 
 it("resumes a broken stream without gaps or duplicates", async () => {

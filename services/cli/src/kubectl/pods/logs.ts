@@ -1,11 +1,15 @@
 import { PODS, type Pod, isPodTerminal } from "@trireme/api";
-import { errorFrom, hasCode, sleep } from "@trireme/base";
+import { errorFrom, hasCode, ignoring, sleep } from "@trireme/base";
 import { type LogLine, LogLines, objectPath, queryString } from "@trireme/client";
+import { isOnLostNode } from "@trireme/contracts";
 import type { Access } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { MAX_FAILURES, RETRY_MS, isTransient } from "../objects/follow.ts";
 import { printNote } from "../objects/output.ts";
 import { type ContainerRef, statusOfContainer } from "./containers.ts";
+
+/** How long a node that counts as lost may take to respond. */
+const LOST_NODE_TIMEOUT_MS = 8000;
 
 /** Selects the lines from a time in milliseconds since the epoch, or the last ones. */
 export interface RunRange {
@@ -57,6 +61,36 @@ async function* readLog(
   for await (const data of client.stream(logPath(ref, { ...query, ...resume, timestamps: true })))
     yield* lines.push(data);
   yield* lines.end();
+}
+
+/**
+ * Omits the containers on nodes that are down, and prints a note for each pod. Throws if there are no others. An
+ * overloaded node also counts as lost, so each such node gets one request first.
+ */
+export async function omitUnreachable(
+  client: Pick<Access["client"], "raw">,
+  refs: readonly ContainerRef[],
+): Promise<ContainerRef[]> {
+  const suspects = Map.groupBy(
+    refs.filter(({ pod }) => isOnLostNode(pod)),
+    ({ pod }) => pod.spec.nodeName,
+  );
+  const attempts = [...suspects.values()].map(async (own) => {
+    const request = client.raw("GET", logPath(own[0]!, { tailLines: 0 }), { timeoutMs: LOST_NODE_TIMEOUT_MS });
+    const response = await ignoring("Timeout", request);
+    return response === undefined || response.status >= 500 ? own : [];
+  });
+  const missing = (await Promise.all(attempts)).flat();
+  const reachable = refs.filter((ref) => !missing.includes(ref));
+  if (reachable.length === 0) {
+    const { metadata, spec } = refs[0]!.pod;
+    throw cliError("node-down", `the log of ${metadata.name} is on node ${spec.nodeName}, which is down`, {
+      fix: `start ${spec.nodeName}`,
+    });
+  }
+  for (const { metadata, spec } of new Set(missing.map(({ pod }) => pod)))
+    printNote(`The log of ${metadata.name} is missing: node ${spec.nodeName} is down.`);
+  return reachable;
 }
 
 /** Prints logs, merged by time in groups of `maxStreams`. If one fails, prints the others before it throws. */
