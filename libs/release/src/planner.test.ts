@@ -1,12 +1,12 @@
 /** Goal: a plan shows what the API would do. Method: answer its dry runs from a fake API. */
-import { type Api, type KubeObject, MAX_MANIFEST_OBJECTS, podTemplateOf } from "@trireme/api";
+import { type Api, HOSTNAME_LABEL, type KubeObject, MAX_MANIFEST_OBJECTS, type Pod, podTemplateOf } from "@trireme/api";
 import { type ErrorCode, TriremeError } from "@trireme/base";
 import { WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it, vi } from "vitest";
-import { type Stored, type Write, fakeApi, settingsOf } from "../testing/fake-api.ts";
+import { type Stored, type Write, fakeApi, node, settingsOf } from "../testing/fake-api.ts";
 import { NOTHING, converted, fileOf, mounting, objectOf, running } from "../testing/projects.ts";
 import { type Change, type Deployed, fileRequest, rollbackRequest } from "./plan.ts";
-import { applyManifest, asApplied, planObject, planRelease, podSecurityProblems, readDeployed } from "./planner.ts";
+import { applyManifest, asApplied, planObject, planRelease, podSecurityProblems, readDeployed, readOneOffProblems } from "./planner.ts";
 import { idOf } from "./selection.ts";
 
 /** Returns an API that rejects the writes of the objects in `codes`, by name. */
@@ -227,6 +227,28 @@ it("writes nothing, and has the problems of its request and of a node that is do
   const others = [problemsOf("a"), problemsOf("b", { isOneOff: true }), problemsOf("b", { spec: { rollbackTo: 1 } })];
   expect(await Promise.all(others)).toEqual(["conflict", "conflict", "conflict"]);
   expect(writes.filter(({ dryRun }) => !dryRun)).toEqual([]);
+});
+
+it.each<[string, Stored[string], boolean]>([
+  ["was shut down", [node("b", false)], true],
+  ["was removed", [], true],
+  ["is ready", [node("b")], false],
+  ["may not be read", "Forbidden", false],
+])("a plan and a one-off pod name the node of a volume that %s", async (_, nodes, isNamed) => {
+  const deployed = withCompletedTask();
+  const { labels } = podTemplateOf(deployed.members.find(({ kind }) => kind === "StatefulSet")!)!.metadata!;
+  const waiting = objectOf("Pod", "db", mounting("data"), { labels, ownerReferences: [{ controller: true }] });
+  const status = { conditions: [{ type: "PodScheduled", status: "False", reason: "Unschedulable" }] };
+  const { api } = clusterOf(deployed, {
+    nodes,
+    pods: [{ ...waiting, status }],
+    persistentvolumeclaims: deployed.claims.map((one) => ({ ...one, spec: { ...one.spec, volumeName: "pv" } })),
+    persistentvolumes: [{ metadata: { name: "pv", labels: { [HOSTNAME_LABEL]: "b" } }, spec: { nodeAffinity: {} } }],
+  });
+  const { problems } = await planRelease(api, requestFor(withTask("b"), deployed));
+  const oneOff = await readOneOffProblems(api, "shop", [], objectOf("Pod", "run", mounting("data")) as Pod);
+  const expected = isNamed ? expect.stringContaining("node b, which is down") : undefined;
+  expect([problems[0]?.message, oneOff[0]?.message]).toEqual([expected, expected]);
 });
 
 it("plans no run of a completed task in a rollback", async () => {

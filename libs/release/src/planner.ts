@@ -11,17 +11,24 @@ import {
   MAX_MANIFEST_BYTES,
   MAX_MANIFEST_OBJECTS,
   MEMBER_KINDS,
+  NODES,
+  type Node,
   PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
   PODS,
+  type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
   type PodLike,
   type ProjectProblem,
   type ResourceName,
   builtInKindOf,
+  claimsOf,
   describeViolations,
   formatLevel,
   inWriteOrder,
+  isNodeReady,
+  isPodReady,
   isPrerequisite,
   jsonEqual,
   parseWarnings,
@@ -48,6 +55,8 @@ import {
   clusterSettings,
   defaultPodSecurity,
   hasBackups,
+  homeOf,
+  isPinned,
 } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
 import { keptReplicas } from "./overrides.ts";
@@ -66,7 +75,7 @@ import { desiredState, hasOlderData } from "./revisions.ts";
 import { idOf, selectedObjects } from "./selection.ts";
 import { isRolledOut } from "./service-state.ts";
 import { readRecord, storeOf } from "./store.ts";
-import { nodeDownProblems } from "./stranded.ts";
+import { nodeDownProblems, oneOffProblems } from "./stranded.ts";
 import { inheritedTasks, planTasks, runsAgain } from "./tasks.ts";
 
 /** The errors that a repeated request would get as well. */
@@ -300,7 +309,36 @@ async function blockedByNodes(api: Api, { deployed, spec, version }: ReleaseRequ
   const { members } = deployed;
   if (members.length === 0 || changes.every(({ result }) => result === "unchanged")) return [];
   const { items: pods } = await api.resource<Pod>(PODS, version.name).list();
-  return nodeDownProblems({ members, pods }, changes, { isRollback: spec.rollbackTo !== undefined });
+  const lostClaims = await readLostClaims(api, version.name, pods);
+  return nodeDownProblems({ members, pods, lostClaims }, changes, { isRollback: spec.rollbackTo !== undefined });
+}
+
+/** Returns why a new pod without a controller would wait for a node that is down. */
+export async function readOneOffProblems(api: Api, namespace: string, members: readonly KubeObject[], pod: Pod) {
+  const { items: pods } = await api.resource<Pod>(PODS, namespace).list();
+  return oneOffProblems({ members, pods, lostClaims: await readLostClaims(api, namespace, [...pods, pod]) }, pod);
+}
+
+/**
+ * Returns the nodes that are down or removed, by the claims for which pods without a node wait. It is empty for a
+ * tenant, who may read neither volumes nor nodes.
+ */
+async function readLostClaims(api: Api, namespace: string, pods: readonly Pod[]): Promise<Map<string, string>> {
+  const served = pods.filter(isPodReady).flatMap(({ spec }) => claimsOf(spec));
+  const awaited = new Set(pods.flatMap(({ spec }) => (spec.nodeName ? [] : claimsOf(spec))));
+  const lostNodeOf = async (name: string): Promise<string | undefined> => {
+    const { volumeName } = (await api.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).get(name)).spec;
+    const volume = volumeName ? await api.resource<PersistentVolume>(PERSISTENTVOLUMES).get(volumeName) : undefined;
+    if (volume === undefined || !isPinned(volume)) return undefined;
+    const node = await ignoring("NotFound", api.resource<Node>(NODES).get(homeOf(volume)));
+    return node !== undefined && isNodeReady(node) ? undefined : homeOf(volume);
+  };
+  const lost = new Map<string, string>();
+  for (const name of awaited) {
+    const node = served.includes(name) ? undefined : await ignoring(["Forbidden", "NotFound"], lostNodeOf(name));
+    if (node !== undefined) lost.set(name, node);
+  }
+  return lost;
 }
 
 /** Marks the tasks that run again, and leaves out those that the release omits. */

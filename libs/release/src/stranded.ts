@@ -1,5 +1,5 @@
 /**
- * What a node that is down means for the commands of a project. Pure. A client passes only the project's pods, because
+ * What a node that is down means for the commands of a project. Pure. The project's pods are the main evidence, because
  * a tenant may not read nodes.
  */
 import {
@@ -184,8 +184,8 @@ export function nodeDownProblems(
 export function oneOffProblems(running: Running, { metadata, spec }: Pod): ProjectProblem[] {
   const causes = claimsOf(spec).flatMap((claim) => {
     const users = running.pods.filter((pod) => pod.spec.nodeName && claimsOf(pod.spec).includes(claim));
-    const isLost = users.some(isOnLostNode) && !users.some(isPodReady);
-    return isLost ? { subject: `volume ${claim}`, node: users.find(isOnLostNode)!.spec.nodeName! } : [];
+    const node = users.find(isOnLostNode)?.spec.nodeName ?? running.lostClaims?.get(claim);
+    return node !== undefined && !users.some(isPodReady) ? { subject: `volume ${claim}`, node } : [];
   });
   const unavailable = unavailableWorkloads(running);
   for (const { service } of parseDependencies(metadata.annotations?.[DEPENDS_ON] ?? "") ?? [])

@@ -14,7 +14,7 @@ import {
 import { parseJson } from "@trireme/base";
 import { leftOutServices, networkOwner, serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/contracts";
-import { DEFAULT_TIMEOUT_MS, listMembers, oneOffProblems, restartEnded } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, listMembers, restartEnded } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
 import {
   checkLeftOut,
@@ -34,7 +34,6 @@ import { createProgress } from "../../shared/progress.ts";
 import { planDeploy, provideVolumes } from "../../projects/project/deploy.ts";
 import { planFills } from "../../projects/project/fill.ts";
 import { prepareDeploy } from "../../projects/project/prepare.ts";
-import { rejectProblems } from "../../projects/project/release.ts";
 import { readSource } from "../../projects/project/source.ts";
 import { mountsOf } from "../../projects/volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
@@ -112,8 +111,6 @@ export async function planOneOff(
   )!.manifest;
   const live = liveOf(key);
   const create: OneOff["create"] = async (pod, submit) => {
-    const { items: pods } = await client.resource<Pod>(PODS, project.name).list();
-    rejectProblems(oneOffProblems({ members, pods }, pod));
     // The deployed version may write a folder that the file now mounts read-only, so its backups continue.
     const version = { ...request.version, objects: [...request.version.objects, ...members] };
     const plan = { version, changes, conversion };

@@ -13,6 +13,7 @@ import {
 } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { DEPENDS_ON, DIRECT_STREAMS, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/contracts";
+import { listMembers, readOneOffProblems } from "@trireme/release";
 import { Command, Option } from "commander";
 import { oneOffPod, otherWriter, convertPorts, publishedFor, parseEnvFile } from "@trireme/compose";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
@@ -50,6 +51,7 @@ import { defaultContainer } from "../../kubectl/pods/containers.ts";
 import { withCliErrors } from "../../shared/compose/read.ts";
 import { conversionTarget } from "../../lab/local/api.ts";
 import { checkPorts } from "../../projects/project/ports.ts";
+import { rejectProblems } from "../../projects/project/release.ts";
 
 const HELP = `
 Without a terminal, input and output pass unchanged, so you can pipe a dump. Only a detached
@@ -163,6 +165,8 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
   if (options.user !== undefined) setUser(pod, options.user);
   const namespace = pod.metadata.namespace ?? scope.namespace ?? access.namespace;
   await addVolumes(access, namespace, pod, { ...options, program: options.entrypoint || line[0] }, service);
+  if (workload && dryRun === "none")
+    rejectProblems(await readOneOffProblems(scope.client, namespace, await listMembers(scope.client, namespace), pod));
   const published = await planPorts(access, namespace, pod, options, service);
   const pods = scope.client.resource<Pod>(PODS, namespace);
   const manifest = { apiVersion: "v1", kind: "Pod", ...pod };

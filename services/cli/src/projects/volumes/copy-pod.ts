@@ -2,7 +2,7 @@
 import { PODS, type Pod, isPodTerminal } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
-import { oneOffProblems } from "@trireme/release";
+import { readOneOffProblems } from "@trireme/release";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { onInterrupt } from "../../shared/interrupt.ts";
@@ -77,7 +77,7 @@ export async function withCopyPod<T>(
   const place = `persistentvolumeclaim/${name}`;
   const remove = ({ metadata }: Pod): Promise<unknown> =>
     ignoring(["NotFound", "Conflict"], pods.delete(metadata.name, { preconditions: { uid: metadata.uid ?? "" } }));
-  const [lost] = oneOffProblems({ members: [], pods: (await pods.list()).items }, wanted);
+  const [lost] = await readOneOffProblems(client, namespace, [], wanted);
   if (lost !== undefined) throw cliError("node-down", lost.message, { place, fix: lost.fix });
   const earlier = wanted.metadata.name ? await ignoreNotFound(pods.get(wanted.metadata.name)) : undefined;
   if (earlier !== undefined) {
