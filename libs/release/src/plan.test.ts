@@ -210,10 +210,24 @@ it("forces new pods only for the named workloads that would keep theirs", () => 
     { object: objectOf("Service", "same"), before: objectOf("Service", "same"), result: "deleted" } as const,
   ];
   const named = ["same", "scaled", "updated", "replaced", "task", "report", "added"];
-  expect(forcedRestarts({ ...planned(WEB), changes }, named)).toEqual({
+  expect(forcedRestarts({ changes, recreated: named })).toEqual({
     restartServices: ["same", "scaled"],
     tasks: ["task"],
   });
+});
+
+it("announces the downtime of a service that is only recreated", () => {
+  const text = fileOf(
+    "web: {image: a, ports: [80]}, worker: {image: a, restart: always}, other: {image: a, restart: always}",
+  );
+  const request = fileRequest(running(text), converted(text), { pins: new Map(), report: "", spec: {} });
+  const changes = request.version.objects.map(
+    (object): Change => ({ result: "unchanged", object, before: object, after: object }),
+  );
+  expect(planOf({ ...request, recreated: ["web", "worker"] }, changes).differences).toMatchObject([
+    { subject: "web", text: "restarts, without downtime" },
+    { subject: "worker", text: "restarts, with downtime" },
+  ]);
 });
 
 it("shows a field that the file lacks, unless `tri watch` has added it", () => {

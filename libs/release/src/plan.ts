@@ -59,6 +59,8 @@ export interface ReleaseRequest {
   readonly manifests?: readonly KubeObject[];
   /** Whether to delete the volumes that have left the version. */
   readonly deletesVolumes?: boolean | undefined;
+  /** The services that get new pods even if they are unchanged. */
+  readonly recreated?: readonly string[] | undefined;
   /** Whether the plan only prepares a one-off pod, and replaces no other. */
   readonly isOneOff?: boolean;
   /** Set if the data and the code may not match after the release, or after its rollback. */
@@ -175,6 +177,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[], slic
     changes,
     others.filter(({ kind }) => kind === "ConfigMap" || kind === "Secret"),
     slices,
+    forcedRestarts({ changes, recreated: request.recreated }).restartServices,
   );
   const unusedVolumes = claimNames(unused);
   return { ...request, problems, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };
@@ -201,10 +204,10 @@ export function specOf({ changes, deployed, differences, spec }: Plan, id: strin
   };
 }
 
-/** Returns the workloads of `services` whose pods a plan would keep: those that a release can restart, and the Jobs. */
-export function forcedRestarts({ changes }: Plan, services: readonly string[]) {
+/** Returns the workloads of `recreated` whose pods a plan would keep: those that a release can restart, and the Jobs. */
+export function forcedRestarts({ changes, recreated = [] }: Pick<Plan, "changes" | "recreated">) {
   const kept = changes.flatMap(({ after, before, object, result }) => {
-    if (!before || !after || !podSpecOf(object)?.containers.some(({ name }) => services.includes(name))) return [];
+    if (!before || !after || !podSpecOf(object)?.containers.some(({ name }) => recreated.includes(name))) return [];
     if (result === "replaced") return [];
     return result === "unchanged" || jsonEqual(podTemplateOf(before), podTemplateOf(after)) ? before : [];
   });

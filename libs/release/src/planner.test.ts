@@ -224,6 +224,7 @@ it("writes nothing, and has the problems of its request and of a node that is do
     return (await planRelease(api, request)).problems.map(({ id }) => id).join();
   };
   expect(await problemsOf("b")).toMatch(/^conflict,node-down/);
+  expect(await problemsOf("a", { recreated: ["db"] })).toBe("conflict,node-down");
   const others = [problemsOf("a"), problemsOf("b", { isOneOff: true }), problemsOf("b", { spec: { rollbackTo: 1 } })];
   expect(await Promise.all(others)).toEqual(["conflict", "conflict", "conflict"]);
   expect(writes.filter(({ dryRun }) => !dryRun)).toEqual([]);

@@ -68,6 +68,7 @@ import {
   type ReleaseRequest,
   createsNamespace,
   dataWarning,
+  forcedRestarts,
   mayMigrate,
   planOf,
 } from "./plan.ts";
@@ -305,12 +306,16 @@ async function readDataWarning(api: Api, request: ReleaseRequest, changes: reado
   return dataWarning(request, settings === undefined || hasBackups(settings));
 }
 
-async function blockedByNodes(api: Api, { deployed, spec, version }: ReleaseRequest, changes: readonly Change[]) {
+async function blockedByNodes(api: Api, request: ReleaseRequest, changes: readonly Change[]) {
+  const { deployed, recreated, spec, version } = request;
   const { members } = deployed;
-  if (members.length === 0 || changes.every(({ result }) => result === "unchanged")) return [];
+  const restarted = forcedRestarts({ changes, recreated }).restartServices;
+  const isIdle = restarted.length === 0 && changes.every(({ result }) => result === "unchanged");
+  if (members.length === 0 || isIdle) return [];
   const { items: pods } = await api.resource<Pod>(PODS, version.name).list();
   const lostClaims = await readLostClaims(api, version.name, pods);
-  return nodeDownProblems({ members, pods, lostClaims }, changes, { isRollback: spec.rollbackTo !== undefined });
+  const isRollback = spec.rollbackTo !== undefined;
+  return nodeDownProblems({ members, pods, lostClaims }, changes, { isRollback, restarted });
 }
 
 /** Returns why a new pod without a controller would wait for a node that is down. */

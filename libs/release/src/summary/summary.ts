@@ -81,13 +81,14 @@ const isDescribed = (key: string): boolean =>
   DESCRIBED.test(key) || (key.includes("trireme.dev/") && !Object.hasOwn(KEYS, key));
 
 /**
- * Returns the differences, those of services first. `replaced` are the versions of files that only old pods mount, and
- * `slices` are the project's endpoints.
+ * Returns the differences, those of services first. `replaced` are the versions of files that only old pods mount,
+ * `slices` are the project's endpoints, and the services in `restarted` get new pods even if they are unchanged.
  */
 export function summarize(
   changes: readonly ObjectChange[],
   replaced: readonly KubeObject[] = [],
   slices: readonly EndpointSlice[] = [],
+  restarted: readonly string[] = [],
 ): Difference[] {
   const before = [...changes.flatMap((it) => it.before ?? []), ...replaced];
   const after = [...changes.flatMap((it) => it.after ?? []), ...replaced];
@@ -100,7 +101,8 @@ export function summarize(
     const next = stateOf(name, after);
     if (name === "" || (old ?? next) === undefined) return [];
     groups.delete(name);
-    const lines = [...compareService(old, next, own), ...(old && !next ? earlyStop(old, changes) : [])];
+    const compared = compareService(old, next, own, restarted.includes(name));
+    const lines = [...compared, ...(old && !next ? earlyStop(old, changes) : [])];
     return withInterruptions(name, lines, interrupted).map((one) => ({ subject: name, ...one }));
   });
   const others = [...groups.values()].flat().flatMap((change) => {
@@ -214,7 +216,7 @@ function completionsOf(workload: KubeObject): number | undefined {
   return (((workload as CronJob).spec.jobTemplate ?? workload) as Job).spec.completions;
 }
 
-function compareService(old: State | undefined, next: State | undefined, changes: readonly ObjectChange[]): Line[] {
+function compareService(old: State | undefined, next: State | undefined, changes: readonly ObjectChange[], isRestarted: boolean): Line[] {
   if (next === undefined) return [{ text: "to be removed" }];
   if (old === undefined) {
     const image = shownImageName(next.pod.containers[0]?.image ?? "").split("@")[0];
@@ -257,7 +259,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
   if (wasStopped) return [...lines, { topic: "restart", text: "is stopped, and starts" }];
   const isWatched = watchManagersOf(old.workload).length > 0;
   if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
-  const restarts = isReplaced || isWatched || !jsonEqual(old.template, next.template);
+  const restarts = isRestarted || isReplaced || isWatched || !jsonEqual(old.template, next.template);
   if (lines.length === 0 && dropped.length > 0) lines.push({ text: "the file has the edits of the web interface" });
   if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
     // Of mounted files and of dependencies with `restart: true`, the cluster stores only a checksum.

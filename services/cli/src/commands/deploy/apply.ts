@@ -1,4 +1,3 @@
-import { forcedRestarts } from "@trireme/release";
 import { Command, Option } from "commander";
 import type { Access } from "../../shared/access/access.ts";
 import { requireProjectFiles } from "../../shared/compose/read.ts";
@@ -94,8 +93,7 @@ export async function planFiles(access: Access, source: Source, options: FileOpt
     : [];
   for (const line of describeFills(fills)) progress.note(line);
   const built = (plan?.conversion?.builds ?? []).map(({ service }) => service);
-  const restarted = plan ? forcedRestarts(plan, desired.recreated ?? []).restartServices : [];
-  return { changes, plan, restarted, unbuilt: [...built, ...source.imageFolders] };
+  return { changes, plan, unbuilt: [...built, ...source.imageFolders] };
 }
 
 export function readFiles(options: FileOptions): Source {

@@ -72,8 +72,6 @@ export interface DesiredState {
   readonly request?: ReleaseRequest;
   /** Whether the request has only some of the services of its file. */
   readonly isPartial?: boolean;
-  /** The services that get new pods even if they are unchanged. */
-  readonly recreated?: readonly string[];
   /** The running Docker containers from which the request takes over. */
   readonly old?: readonly DockerContainer[];
 }
@@ -258,7 +256,7 @@ async function prepareRelease(
   client: Access["client"],
   plan: Plan,
   changes: readonly Change[],
-  { old = [], recreated = [] }: DesiredState,
+  { old = [] }: DesiredState,
   options: DeployOptions,
   lock: MoveLock | undefined,
 ) {
@@ -270,9 +268,8 @@ async function prepareRelease(
     { ...options, stopping: namesOf(old) },
   );
   const postponed = fills.filter(({ source }) => old.length > 0 && source?.docker);
-  const { restartServices, tasks } = forcedRestarts(plan, recreated);
-  if (restartServices.length === 0 || plan.differences.length > 0) printChanges(plan);
-  for (const name of restartServices) printLine(`${name}: restarts, as requested`);
+  const { restartServices, tasks } = forcedRestarts(plan);
+  printChanges(plan);
   for (const name of tasks)
     options.progress.note(`warning: the task ${name} is not recreated; \`tri run --rm ${name}\` runs it once more`);
   await lock?.check();

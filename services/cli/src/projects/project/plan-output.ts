@@ -18,8 +18,6 @@ export interface Planned {
   readonly plan?: Plan | undefined;
   /** The services and folders whose images an apply would build first. */
   readonly unbuilt?: readonly string[];
-  /** The services that get new pods although they are unchanged. */
-  readonly restarted?: readonly string[];
 }
 
 /** Maximum number of changed lines for which a file's difference is computed. */
@@ -51,7 +49,7 @@ export const isProjectChange = ({ manifest }: Change): boolean => manifest.field
 /** Prints the changes to a compose project in its own terms, and others as differences of manifests. */
 export async function printPlan(
   client: ApiClient,
-  { changes, plan, restarted = [], unbuilt = [] }: Planned,
+  { changes, plan, unbuilt = [] }: Planned,
   asManifests = false,
 ): Promise<void> {
   const paint = painter(process.stdout);
@@ -59,8 +57,7 @@ export async function printPlan(
   const own = plan && !asManifests ? differencesOf(plan) : [];
   const text = "may change, since a plan does not build its image";
   const unknown = unbuilt.map((subject) => ({ subject, text }));
-  const restarts = restarted.map((subject) => ({ subject, text: "restarts, as requested" }));
-  const lines = formatSummary([...own, ...restarts, ...unknown, ...(await strangersOf(client, changes))], paint);
+  const lines = formatSummary([...own, ...unknown, ...(await strangersOf(client, changes))], paint);
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
