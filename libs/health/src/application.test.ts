@@ -315,6 +315,17 @@ describe("releases", () => {
     expect(world.begun).toEqual(["release/blog/1"]);
   });
 
+  it("a degraded project keeps its time and its alert across a release", () => {
+    const mail = pod("mail", "node1", BACKING_OFF);
+    const workloads = [deployment("web"), deployment("mail")];
+    const world = new World().run(600, { workloads, pods: [WEB, mail] });
+    world.run(10, { project: project("Verifying"), pods: [pod("web", "node2", CREATING, 600), mail] });
+    world.run(60, { project: project("Succeeded"), pods: [WEB, mail] });
+    expect(world.report.applications).toMatchObject([{ state: "Degraded", since: at(0) }]);
+    expect(world.begun).toEqual(["application/blog"]);
+    expect(world.run(60, { pods: [WEB, pod("mail", "node1")] }).state).toBe("Healthy");
+  });
+
   it("each failed release has its own alert, with its own time", () => {
     const conditions = [{ type: "Finished", status: "True", lastTransitionTime: at(600) }];
     const second = project("RolledBack", { observedGeneration: 2, conditions });

@@ -205,6 +205,9 @@ function withMachineFault(context: Context, services: readonly Service[], assess
 function excused(context: ApplicationContext, name: string, services: readonly Service[]): Assessment {
   const { previous, restartedAt, timers } = context;
   const assessed = assess(context, name, services);
+  // A problem does not end, and then begin anew, because a release starts new pods.
+  if (assessed.state === "Starting" && previous?.state === "Degraded" && isReleasing(context, name))
+    return kept(context, name);
   if (assessed.state === "Healthy" && isUnconfirmed(context, services)) return { state: "Starting" };
   if (!isProblem(assessed.state) || previous?.state === "Down") return assessed;
   const isRestarting = timers.isRestarting(`failing/${name}`, restartedAt);
