@@ -332,6 +332,7 @@ export class Kubelet {
     await this.repair.start();
     await this.pods.start();
     // These components need the node's complete pod list, so they cannot start earlier.
+    void this.direct.discardEarlier(api.pods.list(), this.index);
     this.collector.start();
     this.evictions.start();
     this.shutdown.start();

@@ -3,10 +3,12 @@ import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
+import { DIRECT_STREAMS, type Pod } from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
+import type { RuntimePod } from "../model/facts.ts";
 import { DirectStreams } from "./direct-streams.ts";
 
 const OUTPUT = Buffer.alloc(1024 * 1024, "row\r\n");
@@ -29,7 +31,7 @@ async function started(wait: () => Promise<number>, agoMs = 0) {
     await direct.divert(id, { namespace, tty: true }, async () => {});
     return join(dir, `${id}-stdout`);
   };
-  return { direct, divert, written: writeFile(await divert("id", "shop"), OUTPUT) };
+  return { cri, direct, divert, written: writeFile(await divert("id", "shop"), OUTPUT) };
 }
 
 it("keeps the whole output of an exited container for its first client", async () => {
@@ -56,6 +58,24 @@ it("does not block a container whose client has left", async () => {
   const { direct, written } = await started(() => new Promise(() => {}));
   direct.take("id")!.detach();
   await expect(written).resolves.toBeUndefined();
+});
+
+const POD = { metadata: { name: "run", uid: "1", annotations: { [DIRECT_STREAMS]: "app" } } } as unknown as Pod;
+const INDEX = {
+  get: () => ({ containers: [{ id: "id", name: "app", attempt: 0, state: "running" }] }) as unknown as RuntimePod,
+};
+
+it("does not block a container that an earlier agent has started", async () => {
+  // The first agent has no client, and so reads no more than its buffers take.
+  const { cri, written } = await started(() => new Promise(() => {}));
+  await new DirectStreams({ cri, clock: systemClock, log: silentLogger }).discardEarlier([POD], INDEX);
+  await expect(written).resolves.toBeUndefined();
+});
+
+it("discards nothing of a container that the same agent has started", async () => {
+  const { direct } = await started(() => new Promise(() => {}));
+  await direct.discardEarlier([POD], INDEX);
+  expect((await buffer(direct.take("id")!.pipes.get("stdout")!)).equals(OUTPUT)).toBe(true);
 });
 
 it("keeps the output while another namespace starts more containers than the node keeps", async () => {

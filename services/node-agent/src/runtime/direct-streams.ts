@@ -8,11 +8,13 @@ import type { Socket } from "node:net";
 import { join } from "node:path";
 import { type Duplex, PassThrough } from "node:stream";
 import { finished } from "node:stream/promises";
+import { DIRECT_STREAMS, type Pod } from "@trireme/api";
 import { type Clock, TriremeError, ignoring, pollUntil } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { FairSet } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
-import { STREAM_NAMES, type StreamName, createFifos } from "./fifos.ts";
+import { STREAM_NAMES, type StreamName, createFifos, openFifo } from "./fifos.ts";
+import type { RuntimeIndex } from "./runtime-index.ts";
 
 /** How long the output is kept for a client that has not attached. Meanwhile a container blocks on a full pipe. */
 const ATTACH_TIMEOUT_MS = 300_000;
@@ -51,6 +53,8 @@ export class DirectStreams {
   /** By container ID. */
   private readonly unattached = new Map<string, { readonly attachment: Attachment; readonly cancel: () => void }>();
   private readonly shares = new FairSet<string>({ members: MAX_UNATTACHED });
+  /** The containers that this process has diverted before {@link discardEarlier}. */
+  private own: Set<string> | undefined = new Set();
 
   constructor(options: DirectStreamsOptions) {
     this.options = options;
@@ -58,6 +62,7 @@ export class DirectStreams {
 
   /** Takes over the streams of a created container, and then calls `start`. */
   async divert(id: string, { namespace, tty }: DivertedContainer, start: () => Promise<void>): Promise<void> {
+    this.own?.add(id);
     // With a terminal, the shim never opens the FIFO of stderr.
     const fifos = await this.replaceFifos(id, tty ? ["stdin", "stdout"] : STREAM_NAMES);
     try {
@@ -81,14 +86,51 @@ export class DirectStreams {
     return found?.attachment;
   }
 
+  /**
+   * Closes the input and discards the output of the containers that an earlier agent has diverted. They have lost their
+   * clients, and would block on a full pipe. Only the first call acts.
+   */
+  async discardEarlier(pods: readonly Pod[], index: Pick<RuntimeIndex, "get">): Promise<void> {
+    const { own } = this;
+    if (own === undefined) return;
+    this.own = undefined;
+    const earlier = pods.flatMap(({ metadata: { annotations, uid = "" } }) =>
+      (index.get(uid)?.containers ?? []).filter(
+        ({ attempt, id, name, state }) =>
+          name === annotations?.[DIRECT_STREAMS] && attempt === 0 && state === "running" && !own.has(id),
+      ),
+    );
+    for (const { id } of earlier) {
+      await this.discard(id).catch((err: unknown) => {
+        this.options.log.warn("failed to discard the output of a container", { id, err });
+      });
+    }
+  }
+
+  private async discard(id: string): Promise<void> {
+    const child = this.options.cri.mainProcess(id);
+    for (const [name, path] of (await this.findFifos(id, ["stdout", "stderr"])).found) {
+      const fifo = openFifo(name, path).on("error", this.failed).resume();
+      // A FIFO that the shim has never opened does not end by itself.
+      const close = (): void => void fifo.destroy();
+      child.wait().then(close, close);
+    }
+    await child.closeInput();
+  }
+
   private readonly failed = (err: unknown): void => this.options.log.debug("container stream failed", { err });
 
-  private async replaceFifos(id: string, names: readonly StreamName[]): Promise<Map<StreamName, Socket>> {
+  private async findFifos(id: string, names: readonly StreamName[]) {
     const root = join(await this.options.cri.stateDirectory(), "containers", id, "io");
     const files = await readdir(root, { recursive: true });
     const found = names.flatMap((name) =>
       files.filter((file) => file.endsWith(`${id}-${name}`)).map((file) => [name, join(root, file)] as const),
     );
+    return { root, found };
+  }
+
+  private async replaceFifos(id: string, names: readonly StreamName[]): Promise<Map<StreamName, Socket>> {
+    const { root, found } = await this.findFifos(id, names);
     const paths = new Map(found);
     // A restart of containerd adds a second set.
     if (!paths.has("stdout") || paths.size < found.length)

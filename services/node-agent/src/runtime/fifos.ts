@@ -11,11 +11,11 @@ export async function createFifos(
   onError: (error: Error) => void,
 ): Promise<Map<StreamName, Socket>> {
   await runTool("mkfifo", ["-m", "600", ...paths.values()]);
-  return new Map(
-    [...paths].map(([name, path]) => {
-      const writable = name === "stdin";
-      const fd = openSync(path, constants.O_NONBLOCK | (writable ? constants.O_RDWR : constants.O_RDONLY));
-      return [name, new Socket({ fd, readable: !writable, writable }).on("error", onError)];
-    }),
-  );
+  return new Map([...paths].map(([name, path]) => [name, openFifo(name, path).on("error", onError)]));
+}
+
+export function openFifo(name: StreamName, path: string): Socket {
+  const writable = name === "stdin";
+  const fd = openSync(path, constants.O_NONBLOCK | (writable ? constants.O_RDWR : constants.O_RDONLY));
+  return new Socket({ fd, readable: !writable, writable });
 }

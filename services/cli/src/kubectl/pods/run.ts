@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import { HOSTNAME_LABEL, type KubeObject, type Pod, isPodTerminal } from "@trireme/api";
+import { errorFrom, hasCode } from "@trireme/base";
 import { type Storage, claimNamed } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
 import { RUN_AS_USERNAME } from "@trireme/contracts";
@@ -68,7 +69,14 @@ export async function attachToNew(
     return { pod, container };
   };
   const ref = await waitFor(client, target, (pod) => (hasStarted(refOf(pod)) ? refOf(pod) : undefined), deadline);
-  await exec(client, ref, [], standardStreams(interaction));
+  await exec(client, ref, [], standardStreams(interaction)).catch((thrown: unknown) => {
+    if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
+    const cause = `as when a server or the agent of node ${ref.pod.spec.nodeName} restarts`;
+    throw cliError("unavailable", `${errorFrom(thrown).message}, ${cause}; the output is incomplete`, {
+      place: nameOf(target),
+      fix: "without --rm the command runs on, and `tri ps` shows its end; check its effects before you repeat it",
+    });
+  });
   // The next command must find the pod ended.
   return waitFor(client, target, (pod) => exitCodeOf(refOf(pod)), AbortSignal.timeout(EXIT_TIMEOUT_MS));
 }
