@@ -71,8 +71,7 @@ export async function attachToNew(
   const ref = await waitFor(client, target, (pod) => (hasStarted(refOf(pod)) ? refOf(pod) : undefined), deadline);
   await exec(client, ref, [], standardStreams(interaction)).catch((thrown: unknown) => {
     if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
-    const cause = `as when a server or the agent of node ${ref.pod.spec.nodeName} restarts`;
-    throw cliError("unavailable", `${errorFrom(thrown).message}, ${cause}; the output is incomplete`, {
+    throw cliError("unavailable", `${errorFrom(thrown).message}; the output is incomplete`, {
       place: nameOf(target),
       fix: "without --rm the command runs on, and `tri ps` shows its end; check its effects before you repeat it",
     });
