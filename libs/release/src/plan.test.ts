@@ -221,9 +221,12 @@ it("announces the downtime of a service that is only recreated", () => {
     "web: {image: a, ports: [80]}, worker: {image: a, restart: always}, other: {image: a, restart: always}",
   );
   const request = fileRequest(running(text), converted(text), { pins: new Map(), report: "", spec: {} });
-  const changes = request.version.objects.map(
-    (object): Change => ({ result: "unchanged", object, before: object, after: object }),
-  );
+  const changes = request.version.objects.map((object): Change => ({
+    result: "unchanged",
+    object,
+    before: object,
+    after: object,
+  }));
   expect(planOf({ ...request, recreated: ["web", "worker"] }, changes).differences).toMatchObject([
     { subject: "web", text: "restarts, without downtime" },
     { subject: "worker", text: "restarts, with downtime" },

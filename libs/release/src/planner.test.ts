@@ -6,7 +6,15 @@ import { expect, it, vi } from "vitest";
 import { type Stored, type Write, fakeApi, node, settingsOf } from "../testing/fake-api.ts";
 import { NOTHING, converted, fileOf, mounting, objectOf, running } from "../testing/projects.ts";
 import { type Change, type Deployed, fileRequest, rollbackRequest } from "./plan.ts";
-import { applyManifest, asApplied, planObject, planRelease, podSecurityProblems, readDeployed, readOneOffProblems } from "./planner.ts";
+import {
+  applyManifest,
+  asApplied,
+  planObject,
+  planRelease,
+  podSecurityProblems,
+  readDeployed,
+  readOneOffProblems,
+} from "./planner.ts";
 import { idOf } from "./selection.ts";
 
 /** Returns an API that rejects the writes of the objects in `codes`, by name. */

@@ -332,7 +332,8 @@ async function readLostClaims(api: Api, namespace: string, pods: readonly Pod[])
   const served = pods.filter(isPodReady).flatMap(({ spec }) => claimsOf(spec));
   const awaited = new Set(pods.flatMap(({ spec }) => (spec.nodeName ? [] : claimsOf(spec))));
   const lostNodeOf = async (name: string): Promise<string | undefined> => {
-    const { volumeName } = (await api.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).get(name)).spec;
+    const { volumeName } = (await api.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).get(name))
+      .spec;
     const volume = volumeName ? await api.resource<PersistentVolume>(PERSISTENTVOLUMES).get(volumeName) : undefined;
     if (volume === undefined || !isPinned(volume)) return undefined;
     const node = await ignoring("NotFound", api.resource<Node>(NODES).get(homeOf(volume)));

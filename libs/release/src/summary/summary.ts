@@ -216,7 +216,12 @@ function completionsOf(workload: KubeObject): number | undefined {
   return (((workload as CronJob).spec.jobTemplate ?? workload) as Job).spec.completions;
 }
 
-function compareService(old: State | undefined, next: State | undefined, changes: readonly ObjectChange[], isRestarted: boolean): Line[] {
+function compareService(
+  old: State | undefined,
+  next: State | undefined,
+  changes: readonly ObjectChange[],
+  isRestarted: boolean,
+): Line[] {
   if (next === undefined) return [{ text: "to be removed" }];
   if (old === undefined) {
     const image = shownImageName(next.pod.containers[0]?.image ?? "").split("@")[0];

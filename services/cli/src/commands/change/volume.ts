@@ -197,7 +197,10 @@ function exportCommand(): Command {
         });
       }
       if (all || replace || skip || word === undefined || to === undefined)
-        throw cliError("usage", "an export needs either a volume and a destination, or --all [--replace] [--skip VOLUME]");
+        throw cliError(
+          "usage",
+          "an export needs either a volume and a destination, or --all [--replace] [--skip VOLUME]",
+        );
       const destination = await openDestination(to);
       const volume = await findVolume(access, word, options);
       const bytes = await exportVolume(volume, destination, createProgress());

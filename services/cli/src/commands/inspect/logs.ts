@@ -212,7 +212,10 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
     const readable = refs.filter((ref) => (previous ? statusOfContainer(ref)?.lastState?.terminated : instanceOf(ref)));
     const main = refs.filter(({ pod, container }) => pod.spec.containers.some(({ name }) => name === container));
     // If no container has a log, the server's error gives the reason.
-    return printLogs(request, readable.length > 0 ? await omitUnreachable(scope.client, readable) : [...main, ...refs].slice(0, 1));
+    return printLogs(
+      request,
+      readable.length > 0 ? await omitUnreachable(scope.client, readable) : [...main, ...refs].slice(0, 1),
+    );
   }
   const follower = new LogFollower(
     request,

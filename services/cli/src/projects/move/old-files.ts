@@ -22,7 +22,9 @@ export async function fileWarnings(containers: readonly DockerContainer[]): Prom
       const shown = paths.slice(0, MAX_PATHS).join(", ") + rest;
       if (paths.length > 0) warnings.push(`warning: ${name} has files outside of volumes, which do not move: ${shown}`);
     } catch (thrown) {
-      warnings.push(`warning: ${name} may have files outside of volumes, which do not move: ${errorFrom(thrown).message}`);
+      warnings.push(
+        `warning: ${name} may have files outside of volumes, which do not move: ${errorFrom(thrown).message}`,
+      );
     }
   }
   return warnings.length > 0 ? [...warnings, ADVICE] : [];

@@ -29,7 +29,9 @@ export async function readOldSites(objects: readonly KubeObject[], old: readonly
     if (gradeOf(status) > GRADE.error) return { working: addressOf(site) };
     if (!scheme.startsWith("http")) return {};
     const reason = status === 0 ? "no response" : `the status ${status}`;
-    return { unchecked: `The move does not check ${addressOf(site)}, which gave ${reason} on Docker's machine ${address}.` };
+    return {
+      unchecked: `The move does not check ${addressOf(site)}, which gave ${reason} on Docker's machine ${address}.`,
+    };
   };
   const results = await Promise.all(sitesOf(objects).map(check));
   return {
