@@ -51,7 +51,9 @@ import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { type MoveLock, lockMove } from "../move/lock.ts";
-import { workingSites } from "../move/old-sites.ts";
+import { fileWarnings } from "../move/old-files.ts";
+import { memoryWarnings } from "../move/old-memory.ts";
+import { readOldSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
 import type { DockerContainer } from "../volumes/docker.ts";
@@ -72,8 +74,6 @@ export interface DesiredState {
   readonly request?: ReleaseRequest;
   /** Whether the request has only some of the services of its file. */
   readonly isPartial?: boolean;
-  /** The services that get new pods even if they are unchanged. */
-  readonly recreated?: readonly string[];
   /** The running Docker containers from which the request takes over. */
   readonly old?: readonly DockerContainer[];
 }
@@ -155,6 +155,8 @@ export async function planDeploy(
   }
   if (manifests.length > 0 || !plan || !changesNothing(plan))
     await checkPorts(access, changes, plan !== undefined, freed);
+  const risks = await Promise.all([fileWarnings(old), memoryWarnings(client, old)]);
+  for (const line of risks.flat()) options.progress.note(printable(line));
   return { changes, plan };
 }
 
@@ -177,7 +179,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const released = resultsOf(changes.filter(isProjectChange));
   if (plan !== undefined) {
     const { conversion, version } = plan;
-    const { spec, postponed } = prepared!;
+    const { spec, postponed, uncheckedSites } = prepared!;
     const isMove = Boolean(desired.old?.length);
     const release = async (): Promise<() => Promise<void>> => {
       using _state = announceOnInterrupt(
@@ -196,6 +198,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
         plan,
         changes,
         fills: postponed,
+        uncheckedSites,
         isLocal: localClusterOf(access) !== undefined,
         timeoutMs: spec.timeoutSeconds * 1000,
         progress,
@@ -258,7 +261,7 @@ async function prepareRelease(
   client: Access["client"],
   plan: Plan,
   changes: readonly Change[],
-  { old = [], recreated = [] }: DesiredState,
+  { old = [] }: DesiredState,
   options: DeployOptions,
   lock: MoveLock | undefined,
 ) {
@@ -270,14 +273,14 @@ async function prepareRelease(
     { ...options, stopping: namesOf(old), isApply: true },
   );
   const postponed = fills.filter(({ source }) => old.length > 0 && source?.docker);
-  const { restartServices, tasks } = forcedRestarts(plan, recreated);
-  if (restartServices.length === 0 || plan.differences.length > 0) printChanges(plan);
-  for (const name of restartServices) printLine(`${name}: restarts, as requested`);
+  const { restartServices, tasks } = forcedRestarts(plan);
+  printChanges(plan);
   for (const name of tasks)
     options.progress.note(`warning: the task ${name} is not recreated; \`tri run --rm ${name}\` runs it once more`);
   await lock?.check();
   const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress, postponed);
   await lock?.check();
+  const sites = old.length > 0 ? await readOldSites(plan.version.objects, old) : undefined;
   const spec = {
     ...specOf(plan, randomUUID()),
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
@@ -285,9 +288,9 @@ async function prepareRelease(
     ...((options.backup === false || (old.length > 0 && hasOnlyMovedData(changes, postponed))) && { skipBackup: true }),
     readOnlyFolders,
     restartServices,
-    ...(old.length > 0 && { workingSites: await workingSites(plan.version.objects, old, options.progress) }),
+    ...(sites && { workingSites: sites.working }),
   };
-  return { spec, postponed };
+  return { spec, postponed, uncheckedSites: sites?.unchecked ?? [] };
 }
 
 async function exportRelease(
