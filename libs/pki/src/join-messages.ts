@@ -27,6 +27,8 @@ export const STORAGE_FORMAT = 9;
 export const HAND_OVER_FORMAT = 9;
 /** The first format with `safeguards` in a HealthReport. */
 export const SAFEGUARDS_FORMAT = 9;
+/** The first format with `crashed` in a revision of a Project. */
+export const CRASHES_FORMAT = 9;
 /** The format of 0.5.0, the first release. */
 export const FIRST_STORAGE_FORMAT = 8;
 

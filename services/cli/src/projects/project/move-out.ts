@@ -132,7 +132,8 @@ async function copyStopped(
   await lock.check();
   using signals = deferSignals();
   try {
-    await stopWorkloads(client, running, { sleep, report: printLine });
+    const unconfirmed = await stopWorkloads(client, running, { sleep, report: printLine });
+    for (const { message } of unconfirmed) printLine(`warning: ${message}`);
     await signals.race(() => copyEach(folders, receive));
     await lock.check();
     for (const copy of copies) if (!folders.includes(copy)) await receive(copy);

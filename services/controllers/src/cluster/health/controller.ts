@@ -18,22 +18,7 @@ import {
 import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
-import {
-  HOST_LABEL,
-  type ListedCredential,
-  MOVE_LEASE,
-  ORPHANED_FOLDERS,
-  PROJECT_LABEL,
-  REJECTED_INGRESSES,
-  SECOND_SERVERS,
-  SETTINGS_CONFIGMAP,
-  SET_ASIDE,
-  USERS_NAMESPACE,
-  budgetOf,
-  copyMarkOf,
-  isMemberHeartbeat,
-  isSettingsConfigMap,
-} from "@trireme/contracts";
+import { type ListedCredential, MOVE_LEASE, ORPHANED_FOLDERS, PROJECT_LABEL, REJECTED_INGRESSES, SECOND_SERVERS, SETTINGS_CONFIGMAP, SET_ASIDE, USERS_NAMESPACE, budgetOf, copyMarkOf, isMemberHeartbeat, isSettingsConfigMap } from "@trireme/contracts";
 import {
   CLUSTER_NAMESPACE,
   type Certificate,
@@ -53,6 +38,7 @@ import {
   recordEvent,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { isReadByAllServers } from "../../shared/storage-format.ts";
 import { alertEvents } from "./alert-events.ts";
 import { CertificateSampler } from "./certificate-sampler.ts";
 import { Prober } from "./prober.ts";
@@ -189,7 +175,7 @@ export class HealthController implements ReconcilerSpec {
     // Copies of projects raise no alerts.
     const isCopy = copyMarkOf({ metadata }) !== undefined;
     const alerts = isCopy ? [] : found.alerts;
-    const safeguards = isCopy || this.hasOldServer() ? [] : found.safeguards;
+    const safeguards = isCopy || !isReadByAllServers(this.context.caches, SAFEGUARDS_FORMAT) ? [] : found.safeguards;
     this.memories.set(namespace, memory);
     const { certificates, probation } = found;
     const isSame = jsonEqual(
@@ -215,15 +201,6 @@ export class HealthController implements ReconcilerSpec {
     // The sample wakes each server's processes, which costs least while their other periodic work runs.
     const delayMs = Math.min(wakeAt - facts.now, sample ? untilNextPeriod(this.context.clock, periodMs) : periodMs);
     return delayMs === Infinity ? undefined : { requeueAfterMs: Math.min(delayMs, 3_600_000) };
-  }
-
-  /** Whether a server, running or not, cannot read the field `safeguards`. */
-  private hasOldServer(): boolean {
-    const records = this.context.caches.configMaps.list(CLUSTER_NAMESPACE);
-    return records.some(
-      ({ data, metadata }) =>
-        metadata.labels?.[HOST_LABEL] === "server" && Number(data?.["storageFormat"] ?? 0) < SAFEGUARDS_FORMAT,
-    );
   }
 
   /** Records events only after the write, whose precondition shows that `previous` was not stale. */

@@ -21,8 +21,10 @@ import {
   projectFolders,
   projectUser,
 } from "@trireme/contracts";
+import { CRASHES_FORMAT } from "@trireme/pki";
 import { withCrashes } from "@trireme/release";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
+import { isReadByAllServers } from "../../shared/storage-format.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
 import { Members } from "./members.ts";
@@ -88,7 +90,8 @@ export class ProjectController implements ReconcilerSpec {
     const project = caches.projects.get(name, name);
     if (project?.status === undefined || currentStep(project) !== "Done") return;
     const folders = projectFolders(name, caches.volumes.list());
-    const revisions = withCrashes(project.status.revisions ?? [], caches.pods.list(name), clock.now());
+    const pods = isReadByAllServers(caches, CRASHES_FORMAT) ? caches.pods.list(name) : [];
+    const revisions = withCrashes(project.status.revisions ?? [], pods, clock.now());
     if (jsonEqual([folders, revisions], [project.status.folders ?? [], project.status.revisions ?? []])) return;
     const status = { ...project.status, folders, revisions };
     await client.resource<Project>(PROJECTS, name).updateStatus({ ...project, status });

@@ -16,6 +16,7 @@ import {
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import { type ProjectVersion, withKeptRestrictions, withSavedFiles } from "@trireme/compose";
 import { GRADE, type Visit, oldestProbes, probesOf, releaseKeyOf } from "@trireme/health";
+import { CRASHES_FORMAT } from "@trireme/pki";
 import {
   type ClaimNodes,
   type ProjectStore,
@@ -45,6 +46,7 @@ import {
   writeVersion,
 } from "@trireme/release";
 import type { ControllerContext } from "../../shared/context.ts";
+import { isReadByAllServers } from "../../shared/storage-format.ts";
 import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import { claimNodesIn } from "../../shared/claim-nodes.ts";
@@ -177,7 +179,8 @@ export class Observer {
     const changed = [...(latest ? changedNames(latest.version, wanted) : []), ...(project.spec.restartServices ?? [])];
     const visits = isRepeated ? [] : await this.visitAll(project, live, changed);
     const isCredited = await this.hasRun(project, { latest, good: earlier }, live, visits);
-    const credited = isCredited ? withOutcome(stored, "good") : withCrashes(stored, live.pods, moment.now);
+    const watched = isReadByAllServers(this.context.caches, CRASHES_FORMAT) ? live.pods : [];
+    const credited = isCredited ? withOutcome(stored, "good") : withCrashes(stored, watched, moment.now);
     // A task that no service waits for may have completed after its release.
     const history = credited.at(-1)?.outcome === "good" ? withCompletions(credited, statesOf(live)) : credited;
     const current = latest && { ...history.at(-1)!, version: latest.version };
