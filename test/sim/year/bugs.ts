@@ -52,6 +52,8 @@ export const BUGS: readonly Bug<string>[] = [
   },
   {
     name: "prune no backup of a release",
-    changes: [{ file: "apiserver/src/backups/retention.ts", from: "{ at, tags } of current", to: "{ at, tags } of snapshots" }],
+    changes: [
+      { file: "apiserver/src/backups/retention.ts", from: "{ at, tags } of current", to: "{ at, tags } of snapshots" },
+    ],
   },
 ];

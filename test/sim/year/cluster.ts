@@ -51,7 +51,9 @@ export class Cluster {
     const status = { conditions: [{ type: "Ready", status: "True" }] };
     this.context = context;
     this.projects = projects;
-    this.machines = names.map((name) => new Machine({ name, diskBytes: prng.int(16, 30) * GIB, projects, clock, count }));
+    this.machines = names.map(
+      (name) => new Machine({ name, diskBytes: prng.int(16, 30) * GIB, projects, clock, count }),
+    );
     this.nodes = new Map(names.map((name) => [name, { metadata: { name }, status }]));
   }
 
@@ -104,7 +106,9 @@ export class Cluster {
         phase: isSaved ? "Succeeded" : "Failed",
         time: formatTime(now),
         volumes: [{ name: CLAIM, ...outcome }],
-        conditions: [{ type: "Finished", status: "True", lastTransitionTime: formatTime(now) }],
+        conditions: [
+          { type: "Finished", status: "True", reason: "", message: "", lastTransitionTime: formatTime(now) },
+        ],
       },
     };
     project.backups = [...project.backups, backup];

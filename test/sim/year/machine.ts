@@ -72,7 +72,9 @@ export class Machine {
 
   /** The bytes that the manual forbids the agent to delete. */
   get protectedBytes(): number {
-    const images = this.options.projects.flatMap(({ heldImages }) => heldImages).map((one) => this.images.get(one) ?? 0);
+    const images = this.options.projects
+      .flatMap(({ heldImages }) => heldImages)
+      .map((one) => this.images.get(one) ?? 0);
     return sum([SYSTEM_BYTES, ...this.projects.map(({ bytes }) => bytes), ...images]);
   }
 

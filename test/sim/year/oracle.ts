@@ -59,7 +59,12 @@ export class Oracle {
         throw violation("a restore works, or an alert says why not", `${project.name} has a problem: ${cause}`);
     };
     explain("bucket", bucketFailsSince, "BackupFailed", "BackupLate");
-    explain("backup", newest?.at ?? Date.parse(project.object.metadata.creationTimestamp!), "BackupFailed", "BackupLate");
+    explain(
+      "backup",
+      newest?.at ?? Date.parse(project.object.metadata.creationTimestamp!),
+      "BackupFailed",
+      "BackupLate",
+    );
     explain("damage", project.damagedAt, "BackupVerificationFailed", "BackupUnverified");
     explain("room", await this.tryRoom(project), "BackupUnverified");
   }
@@ -83,7 +88,10 @@ export class Oracle {
       if (count > MAX_IMAGES) throw violation("nothing grows with time", `${machine} has ${count} images of ${name}`);
     }
     if (Math.max(snapshots.length, backups.length) > MAX_SNAPSHOTS)
-      throw violation("nothing grows with time", `${name} has ${snapshots.length} snapshots, ${backups.length} backups`);
+      throw violation(
+        "nothing grows with time",
+        `${name} has ${snapshots.length} snapshots, ${backups.length} backups`,
+      );
   }
 
   /** A disk that is short, and a verification that lacks memory, have their alerts for as long as that lasts. */

@@ -69,7 +69,7 @@ export class Project {
   get volume(): PersistentVolume {
     const { home, name, object, snapshots } = this;
     const annotations = { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER };
-    const { creationTimestamp } = object.metadata;
+    const creationTimestamp = object.metadata.creationTimestamp!;
     return {
       metadata: { name, annotations, creationTimestamp, labels: { [HOSTNAME_LABEL]: home } },
       spec: { claimRef: { namespace: name, name: CLAIM } },

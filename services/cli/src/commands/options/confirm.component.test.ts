@@ -20,7 +20,10 @@ it("a restore warns of the mounted folders that have committed files", async () 
   const write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
   onTestFinished(() => write.mockRestore());
   const folders = ["extensions", "uploads", "on-another-machine"].map((name) => `${dir}/${name}`);
-  await confirmRestore({ spec: { volumes: [] }, consequence: "This replaces them.", warnings: [], folders }, true);
+  await confirmRestore(
+    { spec: { volumes: [] }, consequence: "This replaces them.", warnings: [], omitted: [], folders },
+    true,
+  );
   expect(write.mock.calls.flat()).toEqual([
     `warning: the backup also replaces files that git tracks in ${dir}/extensions (hook/index.js and 1 more)\n`,
     "This replaces them.\n",

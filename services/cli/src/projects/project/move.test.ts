@@ -13,7 +13,11 @@ import { moveIn } from "./move-in.ts";
 import { moveOut } from "./move-out.ts";
 import { removeServices } from "./remove.ts";
 
-vi.mock("@trireme/release", () => ({ listMembers: vi.fn(), startStopped: vi.fn(), stopWorkloads: vi.fn(async () => []) }));
+vi.mock("@trireme/release", () => ({
+  listMembers: vi.fn(),
+  startStopped: vi.fn(),
+  stopWorkloads: vi.fn(async () => []),
+}));
 vi.mock("../move/docker-shell.ts", () => ({ openDockerShell: vi.fn() }));
 vi.mock("../move/lock.ts", () => ({ lockMove: vi.fn() }));
 vi.mock("../move/warm-up.ts", () => ({ warmUp: vi.fn() }));

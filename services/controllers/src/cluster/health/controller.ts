@@ -18,7 +18,21 @@ import {
 import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
-import { type ListedCredential, MOVE_LEASE, ORPHANED_FOLDERS, PROJECT_LABEL, REJECTED_INGRESSES, SECOND_SERVERS, SETTINGS_CONFIGMAP, SET_ASIDE, USERS_NAMESPACE, budgetOf, copyMarkOf, isMemberHeartbeat, isSettingsConfigMap } from "@trireme/contracts";
+import {
+  type ListedCredential,
+  MOVE_LEASE,
+  ORPHANED_FOLDERS,
+  PROJECT_LABEL,
+  REJECTED_INGRESSES,
+  SECOND_SERVERS,
+  SETTINGS_CONFIGMAP,
+  SET_ASIDE,
+  USERS_NAMESPACE,
+  budgetOf,
+  copyMarkOf,
+  isMemberHeartbeat,
+  isSettingsConfigMap,
+} from "@trireme/contracts";
 import {
   CLUSTER_NAMESPACE,
   type Certificate,

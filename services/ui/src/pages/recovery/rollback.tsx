@@ -1,5 +1,12 @@
 import { useQuery } from "@tanstack/react-query";
-import { checkRollbackImages, migrationRisk, planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
+import {
+  checkRollbackImages,
+  migrationRisk,
+  planRelease,
+  readDeployed,
+  rollbackRequest,
+  unrestored,
+} from "@trireme/release";
 import { readImages } from "../../api/images.ts";
 import { api } from "../../api/operations.ts";
 import { release } from "../../api/release.ts";
