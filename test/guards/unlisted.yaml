@@ -8,7 +8,7 @@ Temporary files, locks and markers of its own:
   - services/cli/src/admin/cluster/{actions,release,ssh}.ts
   - services/cli/src/{commands/deploy/run,shared/doctor/facts,projects/images/sources,projects/watch/gate}.ts
   - services/cli/src/lab/local/{faults/*,hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
-  - services/cli/src/admin/backup/{store-files,to-repository,unpack}.ts
+  - services/cli/src/admin/backup/{bucket-versions,store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{admin/machine/install-release,shared/host/shutdown,admin/recovery/save-state,projects/project/build}.ts
   - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links,volumes/stamps}.ts

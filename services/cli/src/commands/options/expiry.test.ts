@@ -7,7 +7,8 @@ const NO_TLS = { ca: undefined, cert: undefined, key: undefined };
 
 it("warns 30 days before the administrator's certificate expires", async () => {
   const { cert } = await issue({ ca: await createCa("ca"), cn: "admin", client: true });
-  const after = (days: number) => expiryWarning({ tls: { ...NO_TLS, cert }, token: undefined }, Date.now() + days * DAY_MS);
+  const after = (days: number) =>
+    expiryWarning({ tls: { ...NO_TLS, cert }, token: undefined }, Date.now() + days * DAY_MS);
   expect([after(334), after(336)]).toEqual([undefined, expect.stringContaining("tri cluster kubeconfig --export")]);
 });
 
