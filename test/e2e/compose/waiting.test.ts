@@ -113,7 +113,8 @@ afterAll(async () => {
   rmSync(HOME, { recursive: true });
 });
 
-describe.concurrent("visitors", { timeout: TIMEOUT_MS }, () => {
+// A replacement must end within the wait, so no other case competes with these for the machine.
+describe("visitors of a service that is replaced", { timeout: TIMEOUT_MS }, () => {
   it("wait during a release, a restart and a move of the volume", async () => {
     const name = "waiting-good";
     // It would not pass if its own connections waited too.
@@ -163,7 +164,9 @@ describe.concurrent("visitors", { timeout: TIMEOUT_MS }, () => {
     const linear = "/proc/sys/net/ipv4/tcp_syn_linear_timeouts";
     expect(await inWeb(name, "sh", "-c", `cat ${linear} || true`)).toBe(existsSync(linear) ? "30\n" : "");
   });
+});
 
+describe.concurrent("visitors", { timeout: TIMEOUT_MS }, () => {
   it.each([
     ["exits at once", 8684, "exit"],
     ["finishes its requests", 8685, "while pidof sleep; do usleep 100000; done; usleep 500000; exit"],
