@@ -21,9 +21,10 @@ import {
   tri,
   tryKubectl,
 } from "../cluster.ts";
-import { eventually, run } from "../process.ts";
+import { eventually, run, within } from "../process.ts";
 
 const NS = "loop";
+const ROLLOUT_MS = 240_000;
 const COMPOSE = `
 name: ${NS}
 services:
@@ -76,9 +77,9 @@ async function ok(line: string, env: Record<string, string> = {}) {
 
 const podsOf = (service: string) => livePods(`app.kubernetes.io/name=${service}`, NS);
 
-/** Waits until a script prints the text in each of the service's pods. */
+/** Waits until a script prints the text in each of the service's pods, which may need a whole rollout first. */
 function prints(service: string, script: string, text: string, count = 2): Promise<void> {
-  return eventually(`${script} prints ${text}`, async () => {
+  return within(ROLLOUT_MS, `${script} prints ${text}`, async () => {
     const outputs = (await podsOf(service)).map(async ({ metadata }) => {
       const { stdout } = await tryKubectl(["exec", "-n", NS, metadata.name, "-c", service, "--", "sh", "-c", script]);
       return stdout.trim();
@@ -175,7 +176,7 @@ it("syncs, restarts and rebuilds while it watches", async () => {
   watch.kill("SIGINT");
   expect(await once(watch, "exit")).toEqual([0, null]);
   expect(output.match(/error\[.*/g), output).toHaveLength(1);
-}, 400_000);
+}, 600_000);
 
 it.each([[[]], [["--server-side"]]])(
   "accepts its converted output from kubectl apply %s",
