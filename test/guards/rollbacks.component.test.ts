@@ -201,5 +201,5 @@ it("refuses a rollback to a revision whose image is gone before anything stops, 
   const message = "the image web1 of web is not available: no node has it";
   for (const command of ["tri rollback --dry-run", "tri rollback"]) await expect(run(command)).rejects.toThrow(message);
   expect((await projects().get(name)).metadata.generation).toBe(generation);
-  expect(await run("tri rollback --force")).toContain(`warning: ${message}`);
+  expect(await run("tri rollback --force --yes")).toContain(`warning: ${message}`);
 });
