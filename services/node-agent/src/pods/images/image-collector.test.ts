@@ -37,7 +37,13 @@ function nodeWith(images: { id: string }[]) {
       imageFsInfo: async () => [{ fsId: { mountpoint: tmpdir() } }],
       removeImage: async (id: string) => (state.images = state.images.filter((one) => one.id !== id)),
     },
-    records: { prune: async () => undefined, get: () => record, use: () => void (record.usedAt = clock.now()) },
+    records: {
+      prune: async () => undefined,
+      get: () => record,
+      use() {
+        record.usedAt = clock.now();
+      },
+    },
     pushed: Object.assign(pushed, { ids: async () => new Map(), wasListed: async () => true }),
     disk,
     pods: () => state.pods,
