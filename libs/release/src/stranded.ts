@@ -205,7 +205,7 @@ export function removalProblems({ members, pods }: Running): ProjectProblem[] {
     if (lost === undefined) return [];
     const node = lost.spec.nodeName!;
     const message = `${workload.metadata.name} cannot be removed: its pod is on node ${node}, which is down`;
-    return problem(workload, message, `${recoveryOf(node)}; \`tri stop\` works meanwhile`);
+    return problem(workload, message, `${recoveryOf(node)}; \`tri stop\` ends its other pods meanwhile`);
   });
 }
 
