@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { DIRECT_STREAMS, type Pod } from "@trireme/api";
-import { systemClock } from "@trireme/base";
+import { TriremeError, systemClock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
@@ -52,6 +52,15 @@ it("fails if the runtime stops, since its next process would read a part of the 
   const { direct, written } = await started(() => Promise.reject(new Error("connection dropped")));
   await written;
   await expect(direct.take("id")!.exitCode).rejects.toThrow("connection dropped");
+});
+
+it.each([
+  ["NotFound", "no running task found"],
+  ["InternalError", "ttrpc: closed"],
+] as const)("returns the exit code of a command that has ended before its wait, which gets %s", async (code, text) => {
+  const { direct, written } = await started(() => Promise.reject(new TriremeError(code, text)));
+  await written;
+  expect(await direct.take("id")!.exitCode).toBe(7);
 });
 
 it("does not block a container whose client has left", async () => {

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { type Duplex, PassThrough } from "node:stream";
 import { finished } from "node:stream/promises";
 import { DIRECT_STREAMS, type Pod } from "@trireme/api";
-import { type Clock, TriremeError, ignoring, pollUntil } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, pollUntil } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { FairSet } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
@@ -141,7 +141,7 @@ export class DirectStreams {
 
   private connect(id: string, fifos: ReadonlyMap<StreamName, Socket>): Attachment {
     const child = this.options.cri.mainProcess(id);
-    const exited = ignoring("NotFound", child.wait());
+    const exited = child.wait().catch(unlessEnded);
     const outputs = new Map([...fifos].filter(([name]) => name !== "stdin"));
     const buffers = new Map([...outputs].map(([name, fifo]) => [name, buffered(fifo, exited)]));
     const exitCode = this.checkedExitCode(id, exited, [...outputs.values()]);
@@ -170,6 +170,14 @@ export class DirectStreams {
       );
     return exitCode;
   }
+}
+
+/**
+ * A short command can end before the wait has reached it. containerd then has no such task, or loses the shim during
+ * the call. The status of the container confirms the exit in both cases.
+ */
+function unlessEnded(thrown: unknown): void {
+  if (!hasCode(thrown, "NotFound") && !errorFrom(thrown).message.includes("ttrpc: closed")) throw thrown;
 }
 
 /** Applies back-pressure only until the process has exited. Discards the output once the result is destroyed. */
