@@ -29,7 +29,8 @@ echo "== sysctls"
 sysctl -a 2>/dev/null | grep -E '^net\.(ipv4|bridge|netfilter)' |
   grep -E 'forward|rp_filter|bridge-nf|route_localnet|proxy_arp|ip_local|conntrack_max|arp_' | sort
 echo "== cgroups"
-find /sys/fs/cgroup -type d -path '*trireme*' 2>/dev/null | sort
+# A test that starts Docker removes the cgroup that the engine of an interrupted run has left.
+find /sys/fs/cgroup -type d -path '*trireme*' ! -path '*/trireme-engine*' 2>/dev/null | sort
 echo "== files"
 find /var/lib/trireme /run/trireme /run/netns /etc/trireme /etc/cni /run/containerd /var/lib/containerd /var/lib/cni \
   2>/dev/null | sort
