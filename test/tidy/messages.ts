@@ -16,6 +16,7 @@ export const READERS: Readonly<Record<string, string>> = {
   "services/controllers/src/workloads/deployment/status.ts": "Kubernetes' wording for the end of a rollout",
   "services/node-agent/src/pods/images/image-collector.ts": "containerd",
   "services/node-agent/src/pods/images/pull-advice.ts": "containerd",
+  "services/node-agent/src/runtime/direct-streams.ts": "containerd",
 };
 
 const SEARCH =
