@@ -2,6 +2,8 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, REPLACEMENT_PHASE_ORDER, parseTime } from "@trireme/api";
 import { assert, parseReason } from "@trireme/base";
 import {
+  DEPENDS_ON,
+  NAME_LABEL,
   type ReplaceRequest,
   type Replacement,
   VOLUME_HAS_DATA,
@@ -15,6 +17,7 @@ import {
   isPinnedElsewhere,
   isRestoredBetween,
   isSingleWriter,
+  parseDependencies,
   phaseReportOf,
   phaseRule,
   replacementOf,
@@ -97,7 +100,8 @@ function advance(
   if (next !== undefined) return [record(observed, volume, { ...next, since: observed.now ?? 0 })];
   // A generation ends first, so that stopping its leader causes no failover.
   if (!phaseRule(current.phase).blocks || members.some(generationOf)) return [];
-  return podsToStop(observed, members, current)
+  const pods = podsToStop(observed, members, current);
+  return (current.source === "move" ? clientsFirst(observed, pods) : pods)
     .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
     .map((pod) => ({ type: "stopPod", pod }));
 }
@@ -173,6 +177,20 @@ function podsToStop(observed: ClaimObserved, members: readonly PersistentVolume[
     ({ metadata, status }) =>
       status?.phase === "Running" || (parseTime(metadata.creationTimestamp ?? "") ?? 0) <= since + CLOCK_MARGIN_MS,
   );
+}
+
+/**
+ * Leaves out the pods on which another running one depends. A client's open request would otherwise wait for the next
+ * pod of its dependency, and that for the end of the client. A cycle, which compose forbids, stops at once.
+ */
+function clientsFirst(observed: ClaimObserved, pods: readonly Pod[]): readonly Pod[] {
+  const running = pods.filter(({ spec }) => isAvailable(observed, spec.nodeName ?? ""));
+  const dependencies = running.flatMap(
+    ({ metadata }) => parseDependencies(metadata.annotations?.[DEPENDS_ON] ?? "") ?? [],
+  );
+  const needed = new Set(dependencies.map(({ service }) => service));
+  const isFree = ({ metadata }: Pod): boolean => !needed.has(metadata.labels?.[NAME_LABEL] ?? "");
+  return running.some(isFree) ? pods.filter(isFree) : pods;
 }
 
 /** Returns the write that puts a volume into a phase. The write that unblocks a switched volume raises its epoch. */

@@ -40,6 +40,38 @@ it.each<[x.ReplacementPhase, number, Partial<x.ReplaceRequest>, string | undefin
   expect(next?.message ?? next?.phase).toBe(expected);
 });
 
+/** Returns a pod on the volume's node, with the services that it depends on. */
+function podOf(name: string, dependsOn = "", more: Partial<Pod["metadata"]> = {}): Pod {
+  const metadata = { name, labels: { [x.NAME_LABEL]: name }, annotations: { [x.DEPENDS_ON]: dependsOn }, ...more };
+  return {
+    metadata: { ...metadata, ownerReferences: [{ controller: true }] },
+    spec: { containers: [], nodeName: "n1" },
+    status: { phase: "Running" },
+  } as unknown as Pod;
+}
+
+const nginx = podOf("nginx", "php=started");
+const php = podOf("php");
+const ending = podOf("nginx", "php=started", { deletionTimestamp: "2027-01-01T00:00:00Z" });
+const unscheduled = { ...nginx, spec: { containers: [] }, status: { phase: "Pending" } } as Pod;
+
+it.each<[string, x.Replacement["source"], Pod[], string[]]>([
+  ["a move stops a client first", "move", [php, nginx], ["nginx"]],
+  ["a move keeps a dependency until its client has ended", "move", [php, ending], []],
+  ["a move does not wait for a client that does not run", "move", [php, unscheduled], ["php", "nginx"]],
+  ["a move stops a cycle at once", "move", [podOf("php", "nginx"), nginx], ["php", "nginx"]],
+  ["a restore stops all pods at once", "snapshot", [php, nginx], ["php", "nginx"]],
+])("%s", (_, source, pods, stopped) => {
+  const request = { id: "r", source, node: "n2" };
+  const volume = x.withRecord(folder, {
+    operation: { ...request, from: "n1", volumes: ["pv"], phase: "Stopping", revision: 0, since: 0 },
+  });
+  const { node, ...observed } = observe(volume);
+  const knownNode: typeof node = (name) => (name === "" ? undefined : node(name));
+  const actions = advanceReplacement({ ...observed, node: knownNode, pods }, volume, request)!;
+  expect(actions.map((action) => (action.type === "stopPod" ? action.pod.metadata.name : action))).toEqual(stopped);
+});
+
 const withSpec = (spec: PersistentVolume["spec"]): PersistentVolume => ({ ...folder, spec: { claimRef, ...spec } });
 const nfs = { server: "nas", path: "/a" };
 const standbys = { id: "g", workload: "db", phase: "Running" as const, members: [] };

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, realpathSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, RESTORE_SOURCE } from "@trireme/api";
-import { systemClock } from "@trireme/base";
+import { sleep, systemClock } from "@trireme/base";
 import { type Replacement, type ReplacementPhase, type VolumeSnapshot } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -270,6 +270,39 @@ it("a move reads all files again once the pods have stopped", async () => {
   const save = vi.spyOn(options.store, "save");
   await run(["Sending", "SendingChanges"], { source: "move" });
   expect(save.mock.calls.map((call) => call[2])).toMatchObject([{ isDraft: true }, { rereadsAll: true }]);
+});
+
+describe("the last transfer of a move with three volumes", () => {
+  /** The uploads that have begun, by volume. */
+  let uploads: Map<string, PromiseWithResolvers<void>>;
+
+  beforeEach(() => {
+    sh("mkdir root/b root/c");
+    volumes.push(volumeAt("root/b", "b"), volumeAt("root/c", "c"));
+    uploads = new Map();
+    options.store.save = async ({ metadata: { name } }, _source, { at }) => {
+      await uploads.set(name, Promise.withResolvers()).get(name)!.promise;
+      return { id: `of-${name}`, at, places: [], problem: undefined };
+    };
+  });
+
+  it("sends two at once, and lists their snapshots in the order of the volumes", async () => {
+    const sending = run(["SendingChanges"], { source: "move" });
+    await expect.poll(() => [...uploads.keys()].toSorted()).toEqual(["b", "pv"]);
+    uploads.get("b")!.resolve();
+    await expect.poll(() => uploads.has("c")).toBe(true);
+    for (const name of ["c", "pv"]) uploads.get(name)!.resolve();
+    expect((await sending).snapshots).toMatchObject([{ id: "of-pv" }, { id: "of-b" }, { id: "of-c" }]);
+  });
+
+  it("fails only once the other upload has ended, so that a retry does not overlap it", async () => {
+    const failure = run(["SendingChanges"], { source: "move" }).catch((error: Error) => error.message);
+    await expect.poll(() => uploads.size).toBe(2);
+    uploads.get("b")!.reject(new Error("no holder"));
+    expect(await Promise.race([failure, sleep(100)])).toBeUndefined();
+    uploads.get("pv")!.resolve();
+    expect([await failure, uploads.has("c")]).toEqual(["no holder", false]);
+  });
 });
 
 it("ends a download during which the disk fills up", async () => {

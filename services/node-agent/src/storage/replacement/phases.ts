@@ -3,7 +3,7 @@
 import { mkdir, readdir, realpath, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
-import { type Clock, type ErrorReason, TriremeError, assert } from "@trireme/base";
+import { type Clock, type ErrorReason, Semaphore, TriremeError, assert } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   IMPORT_STAGING,
@@ -54,6 +54,8 @@ interface Member extends Switch {
 const DRAFT = "draft";
 /** How often free space is checked while a folder is filled. A snapshot may have no size. */
 const ROOM_CHECK_MS = 1000;
+/** The volumes that a move transfers at once while visitors wait. Even for no change, restic takes seconds to start. */
+const MAX_FINAL_TRANSFERS = 2;
 
 /** One attempt at the current phase. */
 export class Phase {
@@ -86,12 +88,31 @@ export class Phase {
     for (const { volume } of members) await this.settle(volume);
     if (phase === "Checking") return this.check(members);
     if (phase === "Sending" || phase === "SendingChanges") return this.send(members, phase === "SendingChanges");
-    for (const member of members) {
+    await this.each(members, async (member) => {
       if (phase === "Preparing") await this.prepare(member);
       else if (phase === "Confirming") await this.confirm(member);
       else if (phase === "Switching") await this.switch(member);
-    }
+    });
     return {};
+  }
+
+  /** Runs a job for each member. After a failure it starts no more, and throws once the running jobs have ended. */
+  private async each<M extends Member, T>(members: readonly M[], job: (member: M) => Promise<T>): Promise<T[]> {
+    const { phase, source } = this.replacement;
+    const isFinalTransfer = source === "move" && (phase === "SendingChanges" || phase === "Confirming");
+    const slots = new Semaphore(isFinalTransfer ? MAX_FINAL_TRANSFERS : 1);
+    const results: T[] = [];
+    const errors: unknown[] = [];
+    const attempt = async (member: M, position: number): Promise<void> => {
+      try {
+        if (errors.length === 0) results[position] = await job(member);
+      } catch (error) {
+        errors.push(error);
+      }
+    };
+    await Promise.all(members.map((member, position) => slots.run(() => attempt(member, position))));
+    if (errors.length > 0) throw errors[0];
+    return results;
   }
 
   private settle(volume: PersistentVolume): Promise<void> {
@@ -243,8 +264,7 @@ export class Phase {
     const { clock, store } = this.options;
     const at = Math.floor(clock.now() / 1000) * 1000;
     if (isFinal) for (const member of members) await this.checkUnused(member);
-    const snapshots = [];
-    for (const { index, live, volume } of members.filter(isFolder)) {
+    const snapshots = await this.each(members.filter(isFolder), async ({ index, live, volume }) => {
       await checkPresent({ live, volume });
       const bytes = this.replacement.snapshots?.[index]?.bytes ?? (await sizeOf(live.path));
       // A write through a mapping need not change the times of its file.
@@ -252,8 +272,8 @@ export class Phase {
       const source = { parent: dirname(live.path), name: basename(live.path) };
       const place = this.replacement.isFromCopies ? { isFresh: true, series: "move" } : {};
       const { id } = await store.save(volume, source, { at, bytes, signal: this.signal, ...mode, ...place });
-      snapshots.push({ id, bytes, draft: this.replacement.snapshots?.[index]?.id });
-    }
+      return { id, bytes, draft: this.replacement.snapshots?.[index]?.id };
+    });
     return { snapshots };
   }
 
