@@ -63,6 +63,7 @@ it("a crash counts until its service has run for 15 minutes", () => {
   expect(crashedAt(86_400, crashed)).toEqual(["worker"]);
   expect(crashedAt(929, crashed, worker(2, 30))).toEqual(["worker"]);
   expect(crashedAt(930, crashed, worker(2, 30))).toBeUndefined();
+  expect(crashedAt(930, crashed, worker(2, 30), worker(2, 30, { deletionTimestamp: at(30) }))).toBeUndefined();
 });
 
 it("a rollback skips a revision that has crashed, unless all have", () => {

@@ -83,7 +83,8 @@ it("does not block a container that an earlier agent has started", async () => {
 
 it("discards nothing of a container that the same agent has started", async () => {
   const { direct } = await started(() => new Promise(() => {}));
-  await direct.discardEarlier([POD], INDEX);
+  // The second call no longer knows which containers are its own.
+  for (let call = 0; call < 2; call++) await direct.discardEarlier([POD], INDEX);
   expect((await buffer(direct.take("id")!.pipes.get("stdout")!)).equals(OUTPUT)).toBe(true);
 });
 

@@ -244,6 +244,17 @@ it.each([
   expect(existsSync(join(dir, "root/_set-aside/pv/r/old"))).toBe(isKept);
 });
 
+it("a short disk frees no folder that a request has come to need since it was listed", async () => {
+  await run(ALL);
+  const data = { operation: { phase: "Done" } };
+  const volume = { metadata: { name: "pv" }, spec: { nodeAffinity: {} }, status: { data } };
+  const parts = { informer: { hasSynced: true, get: () => volume }, log: silentLogger };
+  const [item] = await new Replacer({ ...options, ...parts } as unknown as ReplacerOptions).stock().list();
+  data.operation.phase = "Switching";
+  await item!.remove(Infinity);
+  expect(dataOf("root/_set-aside")).toBe("old");
+});
+
 it("an agent removes no folder before it has listed the volumes", async () => {
   await run(ALL);
   await freeDisk({ hasSynced: false, get: () => undefined });
