@@ -316,6 +316,16 @@ describe("the last transfer of a move with three volumes", () => {
   });
 });
 
+it("requests the room of all volumes before the first download", async () => {
+  sh("mkdir root/other");
+  volumes.push(volumeAt("root/other", "other"));
+  const requests: number[] = [];
+  options = { ...options, hasRoom: async (_, bytes) => requests.push(bytes) > 0 };
+  const snapshots = [3, 4].map((bytes) => ({ id: "s", at: 0, bytes }));
+  await run(["Checking", "Preparing"], { isFromCopies: true, snapshots });
+  expect(requests[0]).toBe(7);
+});
+
 it("ends a download during which the disk fills up", async () => {
   let hasRoom = true;
   const restore = async (_volume: unknown, _id: string, _target: string, signal: AbortSignal): Promise<void> => {

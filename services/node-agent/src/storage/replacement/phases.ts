@@ -1,6 +1,6 @@
 /** The work of a node in each phase of a replacement. A phase starts again after a crash. */
 // oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
-import { mkdir, readdir, realpath, rename } from "node:fs/promises";
+import { mkdir, readdir, realpath, rename, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
 import { type Clock, type ErrorReason, Semaphore, TriremeError, assert } from "@trireme/base";
@@ -88,6 +88,7 @@ export class Phase {
     for (const { volume } of members) await this.settle(volume);
     if (phase === "Checking") return this.check(members);
     if (phase === "Sending" || phase === "SendingChanges") return this.send(members, phase === "SendingChanges");
+    if (phase === "Preparing" && this.replacement.source === "snapshot") await this.checkTotalRoom(members);
     await this.each(members, async (member) => {
       if (phase === "Preparing") await this.prepare(member);
       else if (phase === "Confirming") await this.confirm(member);
@@ -337,7 +338,7 @@ export class Phase {
   private async download(member: Member, options: RestoreOptions): Promise<string> {
     const { index, volume, workspace } = member;
     const { id, bytes = 0 } = this.replacement.snapshots![index]!;
-    for (const name of await readdir(workspace)) if (name !== DRAFT) await removeTree(join(workspace, name));
+    await removeScratch(workspace);
     await this.checkRoom(member, options.base ? 0 : bytes);
     const target = await scratchIn(workspace);
     const full = new AbortController();
@@ -353,6 +354,19 @@ export class Phase {
     return target;
   }
 
+  /** Requests the room of all downloads at once, so that a restore that cannot fit costs nobody an undo. */
+  private async checkTotalRoom(members: readonly Member[]): Promise<void> {
+    const disks = new Map<number, { readonly member: Member; readonly bytes: number }>();
+    for (const member of members) {
+      if (await find(member.fresh)) continue;
+      await removeScratch(member.workspace);
+      const { dev } = await stat(member.workspace);
+      const { bytes = 0 } = this.replacement.snapshots![member.index]!;
+      disks.set(dev, { member, bytes: bytes + (disks.get(dev)?.bytes ?? 0) });
+    }
+    for (const { bytes, member } of disks.values()) await this.checkRoom(member, bytes);
+  }
+
   private async checkRoom({ volume, workspace }: Member, bytes: number): Promise<void> {
     const { hasRoom, node } = this.options;
     // A clone or a verification must not cost anyone an undo.
@@ -361,6 +375,11 @@ export class Phase {
     const fix = `free space there; \`${diskCommand(node)}\` shows what fills its disk`;
     throw invalid(`node ${node} has no room for another copy of volume ${nameOf(volume)}: ${fix}`);
   }
+}
+
+/** Removes what an interrupted download has left in a workspace. */
+async function removeScratch(workspace: string): Promise<void> {
+  for (const name of await readdir(workspace)) if (name !== DRAFT) await removeTree(join(workspace, name));
 }
 
 async function checkPresent({ live, volume }: { live: Folder; volume: PersistentVolume }): Promise<void> {
