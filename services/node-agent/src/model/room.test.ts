@@ -33,6 +33,7 @@ it.each<[Purpose, Kind]>([
   ["staging", "SpareImage"],
   ["image", "Cache"],
   ["copy", "Cache"],
+  ["clone", "Cache"],
   ["pod", "Logs"],
 ])("a request for %s deletes at most up to %s, and never the data of an undo", (purpose, last) => {
   const plans = Array.from({ length: 1000 }, (_, bytes) => plan(purpose, bytes, 500));
@@ -52,6 +53,11 @@ it("deletes images from a usage of 85 % on until it is 80 %, and nothing else fo
     needOf("image", bytes, { total: 1000, free, reserve: 100 }).wanted;
   expect([wanted(151), wanted(150), wanted(200, 50)]).toEqual([100, 200, 250]);
   expect(plan("image", 50, 150)).toEqual(upTo("SpareImage"));
+});
+
+it("keeps a clone further from the eviction threshold than a move", () => {
+  const least = (purpose: Purpose): number => needOf(purpose, 300, { total: 2000, free: 500, reserve: 200 }).least;
+  expect([least("copy"), least("clone")]).toEqual([500, 550]);
 });
 
 it("lets only the image of a pod take most of the reserve", () => {

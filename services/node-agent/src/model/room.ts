@@ -33,8 +33,10 @@ const REACH = {
   image: ["Garbage", "Cache"],
   /** The image of a pod that is about to start. */
   pod: ["Garbage", "Logs"],
-  /** Data that also exists elsewhere: a clone, a verification, a move, an import, or the backup of another node. */
+  /** Data that also exists elsewhere: a move, an import, or the backup of another node. */
   copy: ["Garbage", "Cache"],
+  /** A clone or a verification. It leaves room for the writes of its pods, since pressure ends an undo. */
+  clone: ["Garbage", "Cache"],
   /** A restore, a recovery or a failover. The sizes of images are estimates, so it tries before it refuses. */
   restore: ["Cache", "ReplacedData"],
   /** The disk is below its eviction threshold, and pods are evicted next. */
@@ -46,6 +48,8 @@ export type Purpose = keyof typeof REACH;
 const HIGH = 0.85;
 const LOW = 0.8;
 const KEEPS_HEADROOM: readonly Purpose[] = ["check", "image", "pod"];
+/** Staging copies and clones leave this multiple of the reserve free, so that they bring no node close to eviction. */
+export const HEADROOM = 1.25;
 
 /** A file system, in bytes. Below `reserve` free bytes, the node evicts pods. */
 export interface Disk {
@@ -65,7 +69,7 @@ export interface Need {
 
 /** Returns what a write of `bytes` needs. A pod may use most of the reserve, so that a failover works on a short disk. */
 export function needOf(purpose: Purpose, bytes: number, { free, reserve, total }: Disk): Need {
-  const least = bytes + (purpose === "pod" ? roomToStart(reserve) : reserve);
+  const least = bytes + (purpose === "pod" ? roomToStart(reserve) : reserve * (purpose === "clone" ? HEADROOM : 1));
   const isCrowded = KEEPS_HEADROOM.includes(purpose) && total - free + bytes >= total * HIGH;
   return { purpose, least, wanted: Math.max(least, isCrowded ? bytes + Math.ceil(total - total * LOW) : 0) };
 }

@@ -2,13 +2,12 @@ import { existsSync } from "node:fs";
 import { mkdir, readdir, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { Semaphore } from "@trireme/base";
+import { HEADROOM } from "../../model/room.ts";
 import type { Stock, StockItem } from "../../runtime/disk-owner.ts";
 import { diskUsage } from "../volumes/disk-usage.ts";
 import { removeTree } from "../volumes/mounts.ts";
 import type { Reserve } from "./copier.ts";
 
-/** Copies leave this multiple of the eviction thresholds free, so that they do not bring a node close to eviction. */
-const HEADROOM = 1.25;
 /** Room for restic's temporary files, and for the writes between two checks of the copier. */
 const MARGIN: Reserve = { bytes: 64 * 1024 * 1024, inodes: 1000 };
 

@@ -40,7 +40,7 @@ export interface PhaseOptions extends NodeFolders {
   readonly drivers: DriverMounts;
   readonly store: Pick<SnapshotStore, "list" | "restore" | "save">;
   /** Makes room on the file system of a path, and returns whether it can take that many bytes without evictions. */
-  readonly hasRoom: (path: string, bytes: number, purpose: "copy" | "restore") => Promise<boolean>;
+  readonly hasRoom: (path: string, bytes: number, purpose: "clone" | "copy" | "restore") => Promise<boolean>;
   readonly clock: Clock;
 }
 
@@ -370,8 +370,9 @@ export class Phase {
   private async checkRoom({ volume, workspace }: Member, bytes: number): Promise<void> {
     const { hasRoom, node } = this.options;
     // A clone or a verification must not cost anyone an undo.
-    const isCopy = copyMarkOf(volume) !== undefined || volume.metadata.annotations?.[RESTORE_SOURCE] !== undefined;
-    if (await hasRoom(workspace, bytes, this.replacement.source === "snapshot" && !isCopy ? "restore" : "copy")) return;
+    const isClone = copyMarkOf(volume) !== undefined || volume.metadata.annotations?.[RESTORE_SOURCE] !== undefined;
+    const purpose = this.replacement.source !== "snapshot" ? "copy" : isClone ? "clone" : "restore";
+    if (await hasRoom(workspace, bytes, purpose)) return;
     const fix = `free space there; \`${diskCommand(node)}\` shows what fills its disk`;
     throw invalid(`node ${node} has no room for another copy of volume ${nameOf(volume)}: ${fix}`);
   }
