@@ -8,7 +8,14 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { HOSTNAME_LABEL, type KubeObject, type PersistentVolume } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
-import { type DiskUsage, RESTORE_SOURCE, type Replacement, clusterSettings, permanentId } from "@trireme/contracts";
+import {
+  COPY_MARK,
+  type DiskUsage,
+  RESTORE_SOURCE,
+  type Replacement,
+  clusterSettings,
+  permanentId,
+} from "@trireme/contracts";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { NodeData, type NodeDataOptions } from "./node-data.ts";
@@ -122,7 +129,8 @@ it("restores onto a disk that replaced images hold at 82 %, and deletes only ima
 
 it("discards the data of an undo last, and reports that on the claim and the node", async () => {
   const { events, lost, restore } = createNode();
-  await restore(50);
+  // The grant of an administrator stays on the volume, and makes it no clone.
+  await restore(50, { [RESTORE_SOURCE]: "live/db" });
   expect(lost()).toEqual([...OLD_IMAGES, STAGED, REPLACED]);
   expect(events).toEqual([
     expect.stringMatching(/^Node UndoDataDiscarded: .* the replaced data of volume blog\/db/),
@@ -132,7 +140,7 @@ it("discards the data of an undo last, and reports that on the claim and the nod
 
 it("keeps the data of an undo for a clone, and for a restore that cannot fit", async () => {
   const { lost, restore } = createNode();
-  await expect(restore(50, { [RESTORE_SOURCE]: "live/db" })).rejects.toThrow("`tri top nodes n1 --disk`");
+  await expect(restore(50, { [COPY_MARK]: "{}" })).rejects.toThrow("`tri top nodes n1 --disk`");
   expect(lost()).toEqual([]);
   await expect(restore(60)).rejects.toThrow("no room");
   expect(lost()).toEqual([...OLD_IMAGES, STAGED]);

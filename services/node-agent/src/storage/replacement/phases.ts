@@ -370,8 +370,7 @@ export class Phase {
   private async checkRoom({ volume, workspace }: Member, bytes: number): Promise<void> {
     const { hasRoom, node } = this.options;
     // A clone or a verification must not cost anyone an undo.
-    const isClone = copyMarkOf(volume) !== undefined || volume.metadata.annotations?.[RESTORE_SOURCE] !== undefined;
-    const purpose = this.replacement.source !== "snapshot" ? "copy" : isClone ? "clone" : "restore";
+    const purpose = this.replacement.source !== "snapshot" ? "copy" : copyMarkOf(volume) ? "clone" : "restore";
     if (await hasRoom(workspace, bytes, purpose)) return;
     const fix = `free space there; \`${diskCommand(node)}\` shows what fills its disk`;
     throw invalid(`node ${node} has no room for another copy of volume ${nameOf(volume)}: ${fix}`);
