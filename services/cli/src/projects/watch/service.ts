@@ -43,6 +43,17 @@ interface Instance extends Destination {
   readonly id: string;
 }
 
+/** What a container has received. */
+interface Delivery {
+  revision: number;
+  /** The last revision that was tried. */
+  tried: number;
+  /** Set once a gate waits for its files. Until then, it may time out. */
+  isEntered?: boolean;
+  /** Set once a gate has its files. */
+  isOpen?: boolean;
+}
+
 const restarts = ({ action }: WatchRule): boolean => action.endsWith("restart");
 
 /** Reconciles the containers of one service with the changed files. Performs one action at a time. */
@@ -50,8 +61,8 @@ export class ServiceWatch {
   private readonly journal = new Journal();
   /** The revision that each action has handled. */
   private readonly handled = { rebuild: 0, restart: 0 };
-  /** The revision that a container has, and the last one that was tried. By container id. */
-  private readonly received = new Map<string, { revision: number; tried: number; isOpen?: boolean }>();
+  /** By container id. */
+  private readonly received = new Map<string, Delivery>();
   /** The uids of the pods that the last restart replaces. */
   private outgoing = new Set<string | undefined>();
   private repeats = 0;
@@ -109,9 +120,9 @@ export class ServiceWatch {
     const { client } = this.context;
     const { revision } = this.journal;
     const changes = this.journal.since(this.handled.restart, restarts);
-    // A pod that did not pass the gate, as after an apply, has started without the files.
+    // A pod that did not pass the gate, as after an apply or a timeout, has started without the files.
     const isStale = ({ pod, isGate }: Instance): boolean =>
-      !isGate && !this.outgoing.has(pod.metadata.uid) && !this.received.has(this.gateId(pod));
+      !isGate && !this.outgoing.has(pod.metadata.uid) && !this.received.get(this.gateId(pod))?.isEntered;
     const needsGate = this.journal.since(0, (rule) => restarts(rule) && this.copies(rule)).length > 0;
     if (changes.length === 0 && !(needsGate && this.instances().some(isStale) && this.repeats++ < MAX_REPEATS)) return;
     this.handled.restart = revision;
@@ -161,7 +172,7 @@ export class ServiceWatch {
   /** Sends a container what it lacks. Returns a description of the files, if there were any. */
   private async sync(to: Instance, revision: number): Promise<string | undefined> {
     const inherited = this.received.get(this.gateId(to.pod))?.revision ?? 0;
-    const state = this.received.get(to.id) ?? { revision: inherited, tried: -1, isOpen: false };
+    const state: Delivery = this.received.get(to.id) ?? { revision: inherited, tried: -1 };
     this.received.set(to.id, state);
     if (state.tried === revision) return undefined;
     state.tried = revision;
@@ -170,6 +181,7 @@ export class ServiceWatch {
       (rule) => (this.copies(rule) || rule.command !== undefined) && (to.isGate || !restarts(rule)),
     );
     if (to.isGate) await runTool(to, ["touch", GATE_ENTERED]);
+    state.isEntered = to.isGate;
     try {
       for (const [rule, paths] of changes) if (this.copies(rule)) await syncPaths(to, rule, paths);
     } finally {
