@@ -141,6 +141,7 @@ it("`tri rollback` skips a revision that has crashed, but not with its data", as
 
 it.each([
   ["has upgraded a database", { db: { image: "mysql:8" } }, { db: { image: "mysql:9" } }],
+  ["has upgraded a service that works", { git: { image: "gitea:1" } }, { git: { image: "gitea:2" } }],
   ["has added a service", {}, { mail: { image: "mail" } }],
 ])("a failed release returns to a crashed revision that %s, and says so", async (_, before, after) => {
   await upWithWorker("worker1", "web1", before);

@@ -1,18 +1,6 @@
 /** Decides whether a failed release ends or is rolled back. Pure. */
-import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus, ReleaseRemains } from "@trireme/api";
-import {
-  type AutomaticRollback,
-  type Reinstatement,
-  type Release,
-  type Revision,
-  dataRollbackCommand,
-  isRequested,
-  lastGoodRevision,
-  previousRevision,
-  recoveryProblems,
-  releaseIn,
-  serviceNames,
-} from "@trireme/release";
+import { type KubeObject, type ProjectProblem, type ProjectRevision, type ProjectStatus, type ReleaseRemains, podSpecOf } from "@trireme/api";
+import { type AutomaticRollback, type Reinstatement, type Release, type Revision, dataRollbackCommand, isRequested, lastGoodRevision, ownerOf, previousRevision, recoveryProblems, releaseIn, serviceNames } from "@trireme/release";
 import { rollbackRisk } from "../../shared/rollback-risks.ts";
 import { withOutcome, withRollback } from "./history.ts";
 import {
@@ -54,7 +42,17 @@ export function stableFallback(failing: Pick<Failing, "project" | "release">): P
   if (!last?.crashed?.length || !isWhole || last.digest === release.source.digest) return undefined;
   const revisions = project.status!.revisions!;
   const older = previousRevision(revisions.slice(0, revisions.indexOf(last) + 1));
-  return older?.crashed?.length ? undefined : older;
+  // The nodes may have deleted the images of a revision that failed requests.
+  return older?.crashed?.length || older?.failedRequests ? undefined : older;
+}
+
+/** Whether a return replaces only images that have crashed. Any other has served, and may have migrated the data. */
+function replacesOnlyCrashed({ crashed = [], version }: Revision, target: Revision): boolean {
+  const imagesOf = (objects: readonly KubeObject[]): string[] =>
+    objects.flatMap((one) => podSpecOf(one)?.containers ?? []).flatMap(({ image }) => image ?? []);
+  const ofCrashed = version.objects.filter((one) => crashed.includes(ownerOf(one) ?? ""));
+  const harmless = new Set([...imagesOf(target.version.objects), ...imagesOf(ofCrashed)]);
+  return imagesOf(version.objects).every((image) => harmless.has(image));
 }
 
 /** Whether a failed release may also undo the crashed revision. Its rollback cannot undo a change of services. */
@@ -67,6 +65,7 @@ export function mayReturnFurther(
   const servicesOf = ({ version }: Revision): string => serviceNames(version.objects).toSorted().join();
   return (
     servicesOf(crashed) === servicesOf(target) &&
+    replacesOnlyCrashed(crashed, target) &&
     recoveryProblems(baseline.holdings, target).length === 0 &&
     rollbackRisk({ current: crashed, target, members, failedService: undefined, skipped: [] }) === undefined
   );
