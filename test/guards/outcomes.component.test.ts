@@ -73,7 +73,7 @@ it("up fails if a copied folder has changed, unless the file says that the clust
   await up(web("v2"));
 
   writeFileSync("src/index.php", "2");
-  const refusal = /src has changed[^]*tri volume import web-app[^]*keep_files/;
+  const refusal = /src has changed[^]*keep_files[^]*tri volume import web-app/;
   await expect(up(web("v3"))).rejects.toThrow(refusal);
   await expect(run("tri plan")).rejects.toThrow(refusal);
   expect((await pods().list()).items.map(({ spec }) => spec.containers[0]!.image)).not.toContain("v3");

@@ -35,7 +35,8 @@ interface Copy {
 function report(problem: string, fix: string, { import: imports, isApply, progress }: Options): void {
   if (!isApply || imports === false) return progress.note(printable(`warning: ${problem}`));
   const keep = "if the cluster's files count, add `x-trireme: {keep_files: true}` to the service, or --no-import once";
-  throw cliError("conflict", printable(problem), { fix: printable(`${fix}\n${keep}`) });
+  // The advice that loses nothing comes first.
+  throw cliError("conflict", printable(problem), { fix: printable(`${keep}\n${fix}`) });
 }
 
 /** Reports local configuration that differs from the one that a service mounts on the cluster's machine. */
