@@ -121,7 +121,7 @@ export class Cluster {
   /** Restores the newest backup into a clone. A project keeps its last verification, and its last verdict. */
   async verify(project: Project): Promise<void> {
     const { count, note } = this.context;
-    const hasRoom = await this.homeOf(project).makeRoom(project.snapshots[0]!.bytes, "copy");
+    const hasRoom = await this.homeOf(project).makeRoom(project.snapshots[0]!.bytes, "clone");
     const obstacle = !hasRoom ? "no room" : this.bucketFailsSince === undefined ? undefined : BUCKET_ERROR;
     const phase = obstacle !== undefined ? "Inconclusive" : project.damagedAt === undefined ? "Verified" : "Failed";
     const { metadata, spec } = verificationOf(project.name, String(++this.revision));
