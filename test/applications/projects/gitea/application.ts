@@ -38,6 +38,7 @@ export const application: Application = {
   goodRelease: ["gitea:1.25.4", "gitea:1.25.5"],
   // Gitea retries for half a minute while sshd listens. Then the container exits with 0.
   badRelease: ["HOST=db:5432", "HOST=postgres:5432"],
+  startsWithinWait: true,
 
   async install(shell, browser) {
     await shell.ok("docker compose up --detach --quiet-pull");
