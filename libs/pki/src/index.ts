@@ -135,6 +135,7 @@ export {
   TOKEN_SECRET_TYPE,
   type TokenData,
   hostRecordName,
+  serverOlderThan,
   tokenSecretName,
 } from "./join-messages.ts";
 export { createJoinToken, formatJoinToken, joinSecretHash, parseJoinToken } from "./join-token.ts";

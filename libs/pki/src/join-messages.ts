@@ -90,6 +90,22 @@ export function hostRecordName(host: string): string {
   return `trireme-host-${host}`;
 }
 
+interface StoredRecord {
+  readonly metadata: { readonly name: string };
+  readonly data?: Readonly<Record<string, string>> | undefined;
+}
+
+/**
+ * Returns the name of a server that has not reported a storage format, whether it is running or not. `configMaps` are
+ * those of kube-system. A release must not write a new format while there is such a server.
+ */
+export function serverOlderThan(format: number, configMaps: Iterable<StoredRecord>): string | undefined {
+  const prefix = hostRecordName("");
+  const isOlder = ({ data, metadata }: StoredRecord): boolean =>
+    metadata.name.startsWith(prefix) && data?.["role"] === "server" && Number(data["storageFormat"] ?? 0) < format;
+  return [...configMaps].find(isOlder)?.metadata.name.slice(prefix.length);
+}
+
 /** Returns the name of a token's Secret in kube-system, as in Kubernetes. */
 export function tokenSecretName(id: string): string {
   return `bootstrap-token-${id}`;

@@ -1,4 +1,5 @@
 import {
+  CONFIGMAPS,
   type KubeObject,
   NODES,
   PERSISTENTVOLUMES,
@@ -21,9 +22,9 @@ import {
   isKeptForUndo,
   parseMaxLoss,
 } from "@trireme/contracts";
-import { HAND_OVER_FORMAT } from "@trireme/pki";
+import { HAND_OVER_FORMAT, serverOlderThan } from "@trireme/pki";
 import type { Authorizer } from "../../auth/authorizer.ts";
-import { serverOlderThan } from "../../auth/node/host-records.ts";
+import { JOIN_NAMESPACE } from "../../auth/node/host-records.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";
 
@@ -73,7 +74,7 @@ export const handOverFormat: AdmissionPlugin = {
   validate({ cluster, object, old, resource }) {
     const isHandOver = (claim?: KubeObject) => (claim as PersistentVolumeClaim | undefined)?.spec?.replace?.isHandOver;
     if (!isHandOver(object) || isHandOver(old)) return [];
-    const server = serverOlderThan(HAND_OVER_FORMAT, (listed, namespace) => cluster.list(listed, namespace));
+    const server = serverOlderThan(HAND_OVER_FORMAT, cluster.list(CONFIGMAPS as Resource, JOIN_NAMESPACE));
     if (server === undefined) return [];
     const reason = `spec.replace.isHandOver: server ${server} runs an earlier release; finish the upgrade first`;
     throw forbidden(resource, object.metadata.name, reason);

@@ -112,15 +112,3 @@ export function revocationReason(cache: WatchCache, user: User): string | undefi
   if (user.extra?.[AUTHORITY]?.[0] === NODE_AUTHORITY) return undefined;
   return `the certificate of node "${name}" is not from the node CA`;
 }
-
-/**
- * Returns the name of a server that has not reported the storage format, whether it is running or not. A release that
- * raises `STORAGE_FORMAT` must not write the new format while there is such a server.
- */
-export function serverOlderThan(
-  format: number,
-  list: (resource: Resource, namespace?: string) => Iterable<KubeObject>,
-): string | undefined {
-  const hosts = [...list(CONFIGMAPS as Resource, JOIN_NAMESPACE)].flatMap((one) => recordOf(one) ?? []);
-  return hosts.find(({ role, storageFormat = 0 }) => role === "server" && storageFormat < format)?.name;
-}

@@ -105,7 +105,7 @@ it("alerts on the token of a project's user, and lists it once all servers can r
   const inDays = (days: number): string => formatTime(cluster.clock.now() + days * 86_400_000);
   const putServer = (storageFormat: string): unknown => {
     const metadata = { namespace: "kube-system", labels: { [HOST_LABEL]: "server" } };
-    return cluster.put(CONFIGMAPS, named("host", { data: { storageFormat } }, metadata));
+    return cluster.put(CONFIGMAPS, named("trireme-host-s1", { data: { role: "server", storageFormat } }, metadata));
   };
   for (const project of ["blog", "shop"]) {
     const marks = { labels: { [PROJECT_LABEL]: project }, annotations: { [EXPIRES_ANNOTATION]: inDays(29) } };
