@@ -8,15 +8,18 @@ import { bounded, listed } from "../text.ts";
 import type { Lapse, Row } from "./row.ts";
 
 const MAX_NAME = 64;
+/** A server that was off, or whose clock has jumped, renews its certificates within this time. */
+const RENEWAL_MS = 600_000;
 
 interface Expiring extends Pick<Row, "id" | "subject"> {
   readonly issuedAt: number;
   readonly expiresAt: number;
   readonly fix: string;
+  readonly delayMs?: number;
 }
 
 /** A temporary credential is meant to expire, and has no row. */
-function expiringRow({ now }: Context, { expiresAt, fix, id, issuedAt, subject }: Expiring): Row[] {
+function expiringRow({ now }: Context, { delayMs = 0, expiresAt, fix, id, issuedAt, subject }: Expiring): Row[] {
   const at = expiryWarningAt(issuedAt, expiresAt);
   if (at === Infinity) return [];
   const hasExpired = now >= expiresAt;
@@ -26,7 +29,7 @@ function expiringRow({ now }: Context, { expiresAt, fix, id, issuedAt, subject }
     summary: `the ${subject} ${hasExpired ? "has expired" : "is expiring"}`,
     reason: `its last day ${hasExpired ? "was" : "is"} ${formatTime(expiresAt).slice(0, 10)}`,
     fix,
-    delayMs: 0,
+    delayMs,
   };
   return [{ id, subject, expiresAt, deadline: { at, alert } }];
 }
@@ -65,6 +68,43 @@ export function clientCertificateRows(context: Context): Row[] {
             : `issue a new certificate, or run \`tri user revoke ${id}\` if the user needs none`,
       }),
     );
+}
+
+const isAuthority = ({ name }: { readonly name: string }): boolean => name === "ca" || name.endsWith("-ca");
+
+/** Returns one row for the first of some certificates to expire. None is temporary, so their start does not matter. */
+function earliestRow(
+  context: Context,
+  certificates: readonly { readonly notAfter: number }[],
+  row: Pick<Expiring, "fix" | "id" | "subject">,
+): Row[] {
+  if (certificates.length === 0) return [];
+  const expiresAt = Math.min(...certificates.map(({ notAfter }) => notAfter));
+  return expiringRow(context, { ...row, issuedAt: 0, expiresAt, delayMs: RENEWAL_MS });
+}
+
+export function authorityRows(context: Context): Row[] {
+  const servers = context.cluster?.sample?.status?.servers ?? [];
+  return earliestRow(
+    context,
+    servers.flatMap(({ certificates = [] }) => certificates.filter(isAuthority)),
+    { id: "authority", subject: "certificate authority of the cluster", fix: "tri cluster certs rotate" },
+  );
+}
+
+/** Returns a row for each server that responds. Other nodes do not report their certificates. */
+export function serverCertificateRows(context: Context): Row[] {
+  return (context.cluster?.sample?.status?.servers ?? []).flatMap(({ certificates = [], name }) =>
+    earliestRow(
+      context,
+      certificates.filter((one) => !isAuthority(one)),
+      {
+        id: `server-certificate/${name}`,
+        subject: `certificate of server ${name}`,
+        fix: `run \`tri doctor\` on ${name}, which has failed to renew it`,
+      },
+    ),
+  );
 }
 
 /** Returns a row for each Secret with the certificate of a host name, and for each that is overdue. */

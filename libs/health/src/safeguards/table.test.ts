@@ -119,6 +119,32 @@ describe("a credential", () => {
   });
 });
 
+describe("the certificates of a server", () => {
+  function expiring(days: Record<string, number>) {
+    const certificates = Object.entries(days).map(([name, day]) => ({ name, notAfter: ms(day * DAY) }));
+    const servers = [{ name: "s1", address: "10.0.0.1", isLearner: false, certificates }];
+    return { cluster: cluster({ sample: { status: { server: "s1", servers, largest: [] } } }) };
+  }
+  const alertsOf = ({ report }: World) => report.alerts?.filter(({ type }) => type === "CredentialExpiring");
+
+  it("are an alert from 30 days before the first expires, until it is renewed", () => {
+    const system = world(expiring({ ca: 3650, apiserver: 365, peer: 100 })).run(70 * DAY - 1);
+    expect(rowOf(system, "server-certificate/s1")).toMatchObject({ state: "Active", expiryTime: at(100 * DAY) });
+    expect(alertsOf(system.run(HOUR))).toMatchObject([{ summary: "the certificate of server s1 is expiring" }]);
+    expect(alertsOf(system.run(HOUR, expiring({ ca: 3650, apiserver: 365, peer: 435 })))).toEqual([]);
+  });
+
+  it("are no alert if the server renews them soon after its start", () => {
+    expect(alertsOf(world(expiring({ ca: 3650, apiserver: -1 })).run(300))).toEqual([]);
+  });
+
+  it("include the authorities, whose alert advises a rotation", () => {
+    const system = world(expiring({ ca: 3650, "store-ca": 29, apiserver: 365 })).run(HOUR);
+    expect(alertsOf(system)).toMatchObject([{ id: "authority", fix: "tri cluster certs rotate" }]);
+    expect(rowOf(system, "authority")).toMatchObject({ state: "Expiring", expiryTime: at(29 * DAY) });
+  });
+});
+
 describe("channels", () => {
   const channel = (name: string, status: object): NotificationChannel => {
     return { metadata: { name }, spec: { secretName: name, allNamespaces: true }, status };

@@ -4,7 +4,13 @@ import type { Context, Finding } from "../facts.ts";
 import { bounded } from "../text.ts";
 import { backupRows, copyRows, pauseRows, pruneRows, repositoryRows, stateRows, verificationRows } from "./backups.ts";
 import { channelRows } from "./channels.ts";
-import { clientCertificateRows, hostCertificateRows, tokenRows } from "./credentials.ts";
+import {
+  authorityRows,
+  clientCertificateRows,
+  hostCertificateRows,
+  serverCertificateRows,
+  tokenRows,
+} from "./credentials.ts";
 import { moveRows } from "./move.ts";
 import type { Row, RowContext } from "./row.ts";
 
@@ -20,6 +26,8 @@ const SAFEGUARDS: SafeguardTable = {
   Pause: pauseRows,
   Move: moveRows,
   Channel: channelRows,
+  Authority: authorityRows,
+  ServerCertificate: serverCertificateRows,
   ClientCertificate: clientCertificateRows,
   Token: tokenRows,
   Backup: backupRows,
