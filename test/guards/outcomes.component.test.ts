@@ -116,6 +116,19 @@ it("start refuses a task that has ended", async () => {
   await run("tri start");
 });
 
+it("up --force-recreate refuses a task that it names, and otherwise leaves the task out", async () => {
+  const depends_on = { migrate: { condition: "service_completed_successfully" } };
+  const services = { migrate: { image: "task" }, web: { image: "web", depends_on } };
+  const template = async () => (await client.resource<Deployment>(DEPLOYMENTS, name).get("web")).spec.template;
+  await up(services);
+  const before = await template();
+  await expect(up(services, "--force-recreate web migrate")).rejects.toThrow("tri run --rm migrate");
+  expect(await template()).toEqual(before);
+  expect(await up(services, "--force-recreate web")).not.toContain("not recreated");
+  expect(await template()).not.toEqual(before);
+  expect(await up(services, "--force-recreate")).toContain("the task migrate is not recreated");
+});
+
 it("scale refuses to add pods that would wait for a lost node, and still removes pods", async () => {
   const web = { image: "web", depends_on: ["db"], deploy: { replicas: 2 } };
   await up({ db: { image: "db", volumes: ["/data"] }, web });

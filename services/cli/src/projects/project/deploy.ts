@@ -28,7 +28,7 @@ import {
 } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
 import { formatManifests } from "../../shared/compose/manifests.ts";
-import { CliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { defaultTarget, pushArchive } from "../images/push-archive.ts";
 import type { ImageArchive } from "../../shared/host/images.ts";
 import {
@@ -74,6 +74,8 @@ export interface DesiredState {
   readonly request?: ReleaseRequest;
   /** Whether the request has only some of the services of its file. */
   readonly isPartial?: boolean;
+  /** Whether the command line names services. */
+  readonly namesServices?: boolean;
   /** The running Docker containers from which the request takes over. */
   readonly old?: readonly DockerContainer[];
 }
@@ -114,7 +116,7 @@ export async function pushArchives(
 /** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes no service. */
 export async function planDeploy(
   access: Access,
-  { manifests, old = [], request }: DesiredState,
+  { manifests, namesServices, old = [], request }: DesiredState,
   options: PlanOptions,
 ): Promise<Planned> {
   const { client } = access;
@@ -150,6 +152,11 @@ export async function planDeploy(
       ),
     );
     if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was applied" });
+    const [task] = namesServices ? forcedRestarts(plan).tasks : [];
+    if (task !== undefined)
+      throw cliError("usage", `${task} is a task, and cannot be recreated`, {
+        fix: `omit its name; \`tri run --rm ${task}\` runs it once more`,
+      });
     for (const name of plan.unusedVolumes)
       options.progress.note(`volume ${name} is no longer used; \`tri up --volumes\` deletes it`);
   }

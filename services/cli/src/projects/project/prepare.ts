@@ -108,7 +108,8 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     note: progress.note,
   });
   printReportIfNew(whole, request.version.report !== deployed.revisions.at(-1)?.version.report, options);
-  return { manifests, request: { ...request, recreated }, old, isPartial: unselected.length > 0 };
+  const namesServices = source.named.length > 0;
+  return { manifests, request: { ...request, recreated }, old, isPartial: unselected.length > 0, namesServices };
 }
 
 /** A local engine that the user may not read is reported later, and only if a volume needs it. */
