@@ -317,7 +317,8 @@ it("node remove keeps a pod that may still write its volume", async () => {
     metadata,
     spec: { ...spec, volumes: [{ name: "v", persistentVolumeClaim: { claimName: "nas" } }] },
   });
-  await run("tri node remove cut --force");
+  await expect(run("tri node remove cut --force")).rejects.toThrow(/delete pod nas[^]*pods of cut remain/);
+  await expect(client.resource(NODES).get("cut")).rejects.toMatchObject({ code: "NotFound" });
   expect(await names(PODS)).toEqual(["nas"]);
 });
 

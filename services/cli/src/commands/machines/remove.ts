@@ -1,3 +1,4 @@
+import type { Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { knownServers, readHostFile } from "@trireme/machine";
 import { Command, Option } from "commander";
@@ -7,6 +8,15 @@ import { recoverNode } from "../../admin/recovery/node.ts";
 import { type AccessOptions, withAccess, asAdministrator, isServer } from "../options/access-options.ts";
 import { confirm } from "../options/confirm.ts";
 import { shutdownCommand } from "./machine.ts";
+
+/** A removal is finished only once the pods of the machine can start elsewhere. */
+function rejectKeptPods(machine: string, kept: readonly Pod[]): void {
+  if (kept.length === 0) return;
+  const names = kept.map(({ metadata }) => metadata.name).join(", ");
+  throw new TriremeError("Conflict", `these pods of ${machine} remain, and keep their volumes in use: ${names}`, {
+    fix: `power ${machine} off, and then delete them with the commands above`,
+  });
+}
 
 export function removeServerCommand(): Command {
   const command = new Command("remove")
@@ -28,13 +38,14 @@ export function removeServerCommand(): Command {
     const servers = knownServers(options.dataDir, file).filter((server) => server.name !== name);
     const at = { pkiDir: `${options.dataDir}/pki`, servers };
     // Use this server's own credentials, so that the store and the API belong to the same cluster.
-    await asAdministrator({ dataDir: options.dataDir }, (access) =>
+    const kept = await asAdministrator({ dataDir: options.dataDir }, (access) =>
       removeServer(access, at, name, options.force, createProgress()),
     );
     process.stdout.write(
       `server "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n` +
         "its disk has the keys of the cluster; unless you erase that disk, run `tri cluster certs rotate --all`\n",
     );
+    rejectKeptPods(name, kept);
   });
 }
 
@@ -44,10 +55,13 @@ export function nodeCommands(): Command[] {
     .argument("<name>", "e.g. node2")
     .option("--force", "do not drain, e.g. because the machine has failed", false)
     .action(async (name: string, options: AccessOptions & { force: boolean }) => {
-      await asAdministrator(options, (access) => removeNode(access, name, options.force, createProgress()));
+      const kept = await asAdministrator(options, (access) =>
+        removeNode(access, name, options.force, createProgress()),
+      );
       process.stdout.write(
         `node "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n`,
       );
+      rejectKeptPods(name, kept);
     });
   return [recoverNodeCommand(), withAccess(remove), shutdownCommand()];
 }

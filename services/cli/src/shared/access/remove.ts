@@ -1,4 +1,4 @@
-import { CONFIGMAPS, type ConfigMap, NODES, type Node, isNodeReady } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NODES, type Node, type Pod, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
 import { drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
@@ -25,7 +25,7 @@ interface StoreAccess {
 
 /**
  * Removes a server: first from the server list, so that clients disconnect, then from the store. If the server is also
- * a Ready node, it is drained beforehand, unless `force` is set.
+ * a Ready node, it is drained beforehand, unless `force` is set. Returns the pods that may still write a volume.
  */
 export async function removeServer(
   access: Access,
@@ -33,7 +33,7 @@ export async function removeServer(
   name: string,
   force: boolean,
   progress: Progress,
-): Promise<void> {
+): Promise<Pod[]> {
   const members = await openMembers(at.servers, at.pkiDir);
   try {
     const list = await members.list();
@@ -52,10 +52,11 @@ export async function removeServer(
     }
     const wasReady = await isServing(access.client, record?.data?.["address"]);
     const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
-    await drainAndRemove(access, name, force || node === undefined || !isNodeReady(node), progress);
+    const kept = await drainAndRemove(access, name, force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
     if (member !== undefined) await progress.step(`remove ${name} from the store`, () => removeMember(members, name));
+    return kept;
   } finally {
     members.close();
   }
@@ -82,8 +83,11 @@ async function removeMember(members: Members, name: string): Promise<void> {
   await pollUntil(remove, { intervalMs: RETRY_MS, timeoutMs: MEMBER_REMOVAL_TIMEOUT_MS, message, retryIf: () => true });
 }
 
-/** Removes a node: drains it unless `force` is set, and deletes its record and its Node object. */
-export async function removeNode(access: Access, name: string, force: boolean, progress: Progress): Promise<void> {
+/**
+ * Removes a node: drains it unless `force` is set, and deletes its record and its Node object. Returns the pods that
+ * may still write a volume.
+ */
+export async function removeNode(access: Access, name: string, force: boolean, progress: Progress): Promise<Pod[]> {
   const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
   const record = await ignoreNotFound(
     access.client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(hostRecordName(name)),
@@ -96,14 +100,15 @@ export async function removeNode(access: Access, name: string, force: boolean, p
       `"${name}" is a server: remove it with ./tri server remove ${name}, or only move its pods with ./tri node drain ${name}`,
     );
   }
-  await drainAndRemove(access, name, force, progress);
+  return drainAndRemove(access, name, force, progress);
 }
 
-async function drainAndRemove(access: Access, name: string, force: boolean, progress: Progress): Promise<void> {
-  if (force) return void (await removeLostMachine(access.client, name, progress.note));
+async function drainAndRemove(access: Access, name: string, force: boolean, progress: Progress): Promise<Pod[]> {
+  if (force) return removeLostMachine(access.client, name, progress.note);
   const node = await ignoreNotFound(setUnschedulable(access.client, name, true));
   if (node !== undefined) await progress.step(`drain ${name}`, () => drain(access, name));
   await removeMachine(access.client, name, progress.note);
+  return [];
 }
 
 async function drain({ client }: Access, node: string): Promise<void> {
