@@ -68,7 +68,8 @@ read the data directory. Without --install, the command stays in the foreground 
 machine's processes when they exit. The processes keep running after it exits, and its next start
 adopts them. An interrupted join can be repeated. A machine moves to another address with
 --address NEW --install. The only machine of a cluster follows its address by itself. If the only
-server has moved, --join without a token gives a node its new address.`;
+server has moved, --join without a token gives a node its new address. Without systemd, --install
+starts the machine in the background, and not at boot.`;
 
 /** `server` and `agent`: run the processes of one machine. */
 export function machineCommand(name: "server" | "agent", description: string): Command {
