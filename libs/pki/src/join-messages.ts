@@ -29,6 +29,8 @@ export const HAND_OVER_FORMAT = 9;
 export const SAFEGUARDS_FORMAT = 9;
 /** The first format with `crashed` in a revision of a Project. */
 export const CRASHES_FORMAT = 9;
+/** The first format with `images` in the replacement of a volume. */
+export const REPLACEMENT_IMAGES_FORMAT = 9;
 /** The format of 0.5.0, the first release. */
 export const FIRST_STORAGE_FORMAT = 8;
 

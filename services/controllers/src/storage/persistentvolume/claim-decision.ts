@@ -31,6 +31,8 @@ export interface ClaimObserved {
   readonly sibling?: (name: string) => Pick<ClaimObserved, "claim" | "pods"> | undefined;
   /** Whether the namespace has a backup that has not finished. */
   readonly isBackingUp?: boolean;
+  /** Whether a server cannot read the `images` of a replacement. It would reject each report of the acting node. */
+  readonly omitsImages?: boolean;
   readonly now?: number;
 }
 

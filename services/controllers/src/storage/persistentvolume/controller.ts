@@ -20,6 +20,7 @@ import {
   mountPodName,
   replacementOf,
 } from "@trireme/contracts";
+import { REPLACEMENT_IMAGES_FORMAT } from "@trireme/pki";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -33,6 +34,7 @@ import {
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { controllerOf, isShutDown, withKind } from "../../shared/ownership.ts";
 import { settingsIn } from "../../shared/settings.ts";
+import { isReadByAllServers } from "../../shared/storage-format.ts";
 import type { ClaimAction, ClaimObserved } from "./claim-decision.ts";
 import { CLAIM_PROTECTION, decideClaim } from "./decide-claim.ts";
 import { type VolumeAction, decideVolume } from "./decide-volume.ts";
@@ -118,6 +120,7 @@ class ClaimController implements ReconcilerSpec {
         return other && { claim: other, pods: this.usersOf(other) };
       },
       isBackingUp: !this.context.caches.backups.list(namespace).every(isFinishedBackup),
+      omitsImages: !isReadByAllServers(this.context.caches, REPLACEMENT_IMAGES_FORMAT),
       now: this.context.clock.now(),
     };
     const decision = decideClaim(observed);

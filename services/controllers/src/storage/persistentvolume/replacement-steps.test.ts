@@ -113,3 +113,12 @@ it.each<[Partial<x.ReplaceRequest>, string[] | undefined]>([
   expect(started).toMatchObject({ phase: "Checking" });
   expect((started as x.Replacement).images).toEqual(expected);
 });
+
+it("a replacement names no images while a server cannot read them", () => {
+  const metadata = { name: "db-0", ownerReferences: [{ controller: true }] };
+  const pods = [{ metadata, spec: { containers: [{ image: "db:1" }] } } as Pod];
+  const start = (omitsImages: boolean) =>
+    startReplacement({ ...observe(folder), pods, omitsImages }, folder, { id: "r", source: "move", node: "n2" });
+  expect(start(false)).toMatchObject({ phase: "Checking", images: ["db:1"] });
+  expect(start(true)).toEqual({ ...start(false), images: undefined });
+});

@@ -101,7 +101,7 @@ export function startReplacement(
   // A move leaves out the volumes that the target already reaches.
   if (source === "move") members = arriving;
   const copies = source === "snapshot" ? copiesFor(members, ref) : undefined;
-  const images = imagesToPrepare(usersOf(observed, arriving));
+  const images = observed.omitsImages ? [] : imagesToPrepare(usersOf(observed, arriving));
   const replacement: Replacement = {
     id,
     source,
