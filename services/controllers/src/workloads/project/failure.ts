@@ -1,6 +1,26 @@
 /** Decides whether a failed release ends or is rolled back. Pure. */
-import { type KubeObject, type ProjectProblem, type ProjectRevision, type ProjectStatus, type ReleaseRemains, podSpecOf } from "@trireme/api";
-import { type AutomaticRollback, type Reinstatement, type Release, type Revision, dataRollbackCommand, isRequested, lastGoodRevision, ownerOf, previousRevision, recoveryProblems, releaseIn, serviceNames } from "@trireme/release";
+import {
+  type KubeObject,
+  type ProjectProblem,
+  type ProjectRevision,
+  type ProjectStatus,
+  type ReleaseRemains,
+  podSpecOf,
+} from "@trireme/api";
+import {
+  type AutomaticRollback,
+  type Reinstatement,
+  type Release,
+  type Revision,
+  dataRollbackCommand,
+  isRequested,
+  lastGoodRevision,
+  ownerOf,
+  previousRevision,
+  recoveryProblems,
+  releaseIn,
+  serviceNames,
+} from "@trireme/release";
 import { rollbackRisk } from "../../shared/rollback-risks.ts";
 import { withOutcome, withRollback } from "./history.ts";
 import {
