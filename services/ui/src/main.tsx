@@ -12,7 +12,6 @@ import { Crash, Layout, NotFound } from "./pages/layout.tsx";
 import { LoginPage } from "./pages/login.tsx";
 import { OverviewPage } from "./pages/overview.tsx";
 import { KindsPage, ListPage } from "./pages/resources/list.tsx";
-import { ObjectPage } from "./pages/resources/object.tsx";
 import { TimelinePage } from "./pages/timeline.tsx";
 
 /** Each page receives the parameters of its path as properties. */
@@ -26,7 +25,9 @@ const PAGES: Record<string, (params: never) => ReactNode> = {
   "/cluster/{-$tab}": deferred(async () => (await import("./pages/cluster/cluster.tsx")).ClusterPage),
   "/resources": KindsPage,
   "/resources/$id": ListPage,
-  "/resources/$id/$namespace/$name/{-$tab}": ObjectPage,
+  "/resources/$id/$namespace/$name/{-$tab}": deferred(
+    async () => (await import("./pages/resources/object.tsx")).ObjectPage,
+  ),
 };
 
 function createApp(): ReactNode {
