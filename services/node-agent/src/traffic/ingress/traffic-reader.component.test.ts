@@ -349,7 +349,8 @@ it("logs failed and slow requests once, without queries, cookies or unprintable 
     "web.ingress app=web stdout F slow request: GET /report 200",
   ]);
   expect((await logging.sample()).traffic?.["n/web"]?.recent?.failingPaths).toEqual(["/orders/*", "/reset", "/hang"]);
-  expect(await haproxy.requests()).not.toMatch(/ 40[34] /);
+  // The third field is the status. The durations after it may be any number.
+  expect(await haproxy.requests()).not.toMatch(/^\d+ \S+ 40[34] /m);
 });
 
 it("limits the logged requests of each Service", async () => {
