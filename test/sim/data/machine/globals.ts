@@ -4,11 +4,18 @@ import type { VirtualTime } from "@trireme/simulator";
 import { running } from "./context.ts";
 import type { Process } from "./machine.ts";
 
+class ProcessEnded extends Error {}
+
+// Nothing of a killed process goes on, so its last failed access may be in a promise that nothing awaits.
+process.on("unhandledRejection", (error) => {
+  if (!(error instanceof ProcessEnded)) throw error;
+});
+
 export function currentProcess(): Process {
   const process = running.getStore();
   assert(process !== undefined, "only a process has access to a machine");
   // A fault can strike between two microtasks of a process. Its next access then fails, and so has no effect.
-  if (!process.isAlive) throw new Error("the process has ended");
+  if (!process.isAlive) throw new ProcessEnded("the process has ended");
   return process as Process;
 }
 
