@@ -234,7 +234,7 @@ test/machines/recovery.test.ts: 561
 test/machines/release.test.ts: unmeasured
 test/machines/rented.test.ts: unmeasured
 test/machines/replacement.test.ts: unmeasured
-test/machines/smallest.test.ts: unmeasured
+test/machines/smallest.test.ts: 445
 test/machines/testcontainers.test.ts: unmeasured
 test/machines/three-machines.test.ts: 482
 test/machines/virtual-laptop.test.ts: unmeasured
