@@ -72,7 +72,8 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
 
 /**
  * Returns the last good revision before the current one. With `skipsFailing`, it did not fail requests when it last ran.
- * With `skipsCrashed`, it has not crashed either, unless all have. An unfinished rollback repeats.
+ * With `skipsCrashed`, it has not crashed either, unless all have. A rollback that is under way repeats, and so does one
+ * that has failed, if its target had not crashed.
  */
 export function previousRevision<T extends ProjectRevision>(
   history: readonly T[],
@@ -86,7 +87,8 @@ export function previousRevision<T extends ProjectRevision>(
       ? current!.outcome !== "good"
       : revision < current!.revision && digest !== current!.digest && !isSkipped(revision);
   const earlier = history.filter(isEarlier);
-  const stable = earlier.filter(({ revision }) => revision === current!.revision || !lastRun(revision).crashed?.length);
+  const isUnderWay = (revision: number): boolean => revision === current!.revision && current!.outcome !== "failed";
+  const stable = earlier.filter(({ revision }) => isUnderWay(revision) || !lastRun(revision).crashed?.length);
   return lastGoodRevision(skipsCrashed ? stable : earlier) ?? lastGoodRevision(earlier);
 }
 

@@ -72,3 +72,8 @@ it("a rollback skips a revision that has crashed, unless all have", () => {
   const { outcome: _, ...unfinished } = entry(2, "worker");
   expect(previousRevision([entry(1), entry(2, "worker"), entry(3), unfinished])?.revision).toBe(2);
 });
+
+it("a rollback does not repeat a failed return to a revision that has crashed", () => {
+  const failed: ProjectRevision = { ...entry(2, "worker"), outcome: "failed", rollback: true };
+  expect(previousRevision([entry(1), entry(2, "worker"), failed])?.revision).toBe(1);
+});
