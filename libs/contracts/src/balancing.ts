@@ -1,7 +1,7 @@
 /** What decides the pod that receives a request. */
 import { EXPECTED_PODS, LOAD_BALANCING, REQUESTS_PER_POD, type Service } from "@trireme/api";
 
-/** The condition of a ready pod that has opened none of its ports yet. Its Services prefer their other pods. */
+/** The condition of a running pod that has not opened its ports yet. Its Services prefer their other pods. */
 export const PORTS_CLOSED = "trireme.dev/PortsClosed";
 
 export interface Balancing {

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { connect } from "node:net";
-import { type Container, type HTTPGetAction, type Probe, parsePort } from "@trireme/api";
+import type { Container, HTTPGetAction, Probe } from "@trireme/api";
 import { KUBERNETES_MINOR, MAX_TIMEOUT_MS, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { grpcCheck } from "./grpc-check.ts";
@@ -149,14 +149,6 @@ export function tcpCheck(host: string, port: number, timeoutMs: number): Promise
     socket.on("connect", () => finish(true, ""));
     socket.on("error", (error) => finish(false, dialError(error, host, port)));
   });
-}
-
-/** Bounds the connections of one TCP probe. */
-const MAX_PROBE_PORTS = 100;
-
-/** Returns the valid ports in a value of `PROBE_PORTS`. */
-export function portsIn(list = ""): number[] {
-  return list.split(",", MAX_PROBE_PORTS).flatMap((text) => parsePort(Number(text)) ?? []);
 }
 
 /** Runs a probe once. A TCP probe also passes if one of `ports` is open. */

@@ -1,13 +1,17 @@
 import type { Container, Pod, Probe } from "@trireme/api";
 import { type Clock, sleepOn } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { PROBE_PORTS } from "@trireme/contracts";
 import type { PostMortem } from "@trireme/history";
 import type { ContainerFact } from "../../model/facts.ts";
-import { LISTEN_TIMEOUT_MS, awaitedPorts } from "../../model/lifecycle/listening.ts";
+import {
+  LISTEN_TIMEOUT_MS,
+  OTHER_PORTS_TIMEOUT_MS,
+  awaitedPorts,
+  probedPorts,
+} from "../../model/lifecycle/listening.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";
-import { check, portsIn } from "./checks.ts";
+import { check } from "./checks.ts";
 import { openPorts } from "./open-ports.ts";
 import {
   type ProbeKind,
@@ -120,12 +124,18 @@ export class ContainerProbes {
     const { signal } = this.stopping;
     const ports = awaitedPorts(pod, container);
     if (ports.length === 0) return;
-    const isOpen = async (): Promise<boolean> => {
+    const countOpen = async (): Promise<number> => {
       const { pid } = await cri.podSandboxProcess(running.sandboxId);
-      return (await openPorts(pid)).some((port) => ports.includes(port));
+      const open = await openPorts(pid);
+      return ports.filter((port) => open.includes(port)).length;
     };
-    const isOver = (): boolean => signal.aborted || clock.now() >= running.startedAt + LISTEN_TIMEOUT_MS;
-    while (!isOver() && !(await isOpen().catch(() => false))) await sleepOn(clock, LISTEN_POLL_MS);
+    const awaitOpen = async (count: number, deadline: number): Promise<void> => {
+      const isOver = (): boolean => signal.aborted || clock.now() >= deadline;
+      while (!isOver() && (await countOpen().catch(() => 0)) < count) await sleepOn(clock, LISTEN_POLL_MS);
+    };
+    const deadline = running.startedAt + LISTEN_TIMEOUT_MS;
+    await awaitOpen(1, deadline);
+    await awaitOpen(ports.length, Math.min(deadline, clock.now() + OTHER_PORTS_TIMEOUT_MS));
     this.listens = true;
     if (!signal.aborted) this.report();
   }
@@ -155,7 +165,7 @@ export class ContainerProbes {
     const { clock, cri, events, pauses } = this.dependencies;
     const { pod, container, running, ip } = this.target;
     const { signal } = this.stopping;
-    const ports = portsIn(pod.metadata.annotations?.[PROBE_PORTS + container.name]);
+    const ports = probedPorts(pod, container);
     const result = await pauses.probe(this.uid, () =>
       check(probe, { cri, container, containerId: running.id, ip, ports, signal }),
     );

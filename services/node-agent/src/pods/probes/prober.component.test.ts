@@ -2,12 +2,13 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo, Server } from "node:net";
-import type { Pod } from "@trireme/api";
+import type { Container, Pod } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
-import { WARM_UP_SECONDS } from "@trireme/contracts";
+import { PROBE_PORTS, WARM_UP_SECONDS } from "@trireme/contracts";
 import type { Cri } from "@trireme/cri";
 import { expect, it, onTestFinished } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
+import { LISTEN_TIMEOUT_MS, OTHER_PORTS_TIMEOUT_MS } from "../../model/lifecycle/listening.ts";
 import type { PodMessage } from "../../model/lifecycle/messages.ts";
 import { openPorts } from "./open-ports.ts";
 import { Prober } from "./prober.ts";
@@ -135,29 +136,31 @@ it("does not count an exec probe while the runtime is down", async () => {
   expect([calls, prober.tallies()[0]?.failed]).toEqual([12, 2]);
 });
 
-it.each(["opens", "never opens"])("waits for an exposed port that %s, without connecting to it", async (outcome) => {
+/** Returns a server that does not listen yet, and a free port for it. */
+async function closedServer(): Promise<{ server: Server; port: number }> {
   const server = createServer();
   onTestFinished(() => void server.close());
-  let connections = 0;
-  await once(server.on("connection", () => connections++).listen(0), "listening");
+  await once(server.listen(0), "listening");
   const { port } = server.address() as AddressInfo;
   server.close();
+  return { server, port };
+}
+
+/** Probes a compose service that runs in this process. `after` polls a value, and advances the clock before each read. */
+function probeService(container: Container, annotations: Record<string, string> = {}) {
   const clock = new ManualClock(0);
-  let searches = 0;
+  const seen = { searches: 0, fact: {} };
   const podSandboxProcess = async () => {
-    searches += 1;
+    seen.searches += 1;
     return { pid: process.pid };
   };
   const events = { normal: () => undefined, warning: () => undefined };
   const pauses = new PodPauses("/none", [], { pathOf: String });
   const prober = new Prober({ cri: { podSandboxProcess } as unknown as Cri, events, clock, pauses });
   onTestFinished(() => prober.stop());
-  const exposed: Pod = {
-    metadata: { ...pod.metadata, annotations: { [WARM_UP_SECONDS]: "6" } },
-    spec: { containers: [{ name: "c", ports: [{ containerPort: port }] }] },
-  };
-  let fact = {};
-  const send = (message: PodMessage): boolean => Boolean(message.type === "probe" && (fact = message.fact));
+  const metadata = { ...pod.metadata, annotations: { [WARM_UP_SECONDS]: "6", ...annotations } };
+  const send = (message: PodMessage): boolean => Boolean(message.type === "probe" && (seen.fact = message.fact));
+  prober.sync({ metadata, spec: { containers: [container] } }, [running], "127.0.0.1", { send });
   const after = <T>(ms: number, value: () => T) => {
     const read = (): T => {
       clock.advance(ms);
@@ -165,12 +168,36 @@ it.each(["opens", "never opens"])("waits for an exposed port that %s, without co
     };
     return expect.poll(read, { timeout: 20_000 });
   };
-  prober.sync(exposed, [running], "", { send });
-  await after(100, () => searches).toBeGreaterThan(1);
-  expect(fact).toEqual({ started: true, ready: true });
+  return { after, clock, seen };
+}
+
+it.each(["opens", "never opens"])("waits for an exposed port that %s, without connecting to it", async (outcome) => {
+  const { port, server } = await closedServer();
+  let connections = 0;
+  server.on("connection", () => connections++);
+  const { after, seen } = probeService({ name: "c", ports: [{ containerPort: port }] });
+  await after(100, () => seen.searches).toBeGreaterThan(1);
+  expect(seen.fact).toEqual({ started: true, ready: true });
   if (outcome === "opens") await once(server.listen(port), "listening");
-  await after(outcome === "opens" ? 100 : 60_000, () => fact).toMatchObject({ listens: true });
+  await after(outcome === "opens" ? 100 : 60_000, () => seen.fact).toMatchObject({ listens: true });
   expect(connections).toBe(0);
+});
+
+// Gitea's sshd listens some seconds before its web server.
+it.each(["opens", "never opens"])("waits briefly for a second published port that %s", async (outcome) => {
+  const ssh = await closedServer();
+  await once(ssh.server.listen(ssh.port), "listening");
+  const web = await closedServer();
+  const { after, clock, seen } = probeService(
+    { name: "c", startupProbe: { tcpSocket: { port: web.port } } },
+    { [`${PROBE_PORTS}c`]: `${web.port},${ssh.port}` },
+  );
+  await after(0, () => seen).toMatchObject({ searches: 2, fact: { started: true } });
+  expect(seen.fact).not.toHaveProperty("listens");
+  if (outcome === "opens") await once(web.server.listen(web.port), "listening");
+  await after(100, () => seen.fact).toMatchObject({ listens: true });
+  expect(clock.now() < OTHER_PORTS_TIMEOUT_MS).toBe(outcome === "opens");
+  expect(clock.now()).toBeLessThan(LISTEN_TIMEOUT_MS);
 });
 
 it("reads only the start of a long table of sockets", async () => {
