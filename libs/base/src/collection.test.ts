@@ -22,4 +22,15 @@ describe("collectWhenIdle", () => {
     await expect.poll(() => usedMb() - before).toBeLessThan(10);
     stop();
   });
+
+  it("collects again after some minutes without growth, since memory can expire", () => {
+    vi.mocked(measureMemory).mockClear();
+    const clock = new ManualClock();
+    const stop = collectWhenIdle(clock);
+    clock.advance(180_000);
+    const earlier = vi.mocked(measureMemory).mock.calls.length;
+    clock.advance(180_000);
+    expect(measureMemory).toHaveBeenCalledTimes(earlier + 1);
+    stop();
+  });
 });

@@ -18,18 +18,22 @@ const QUIET_CPU_MS = 200;
 /** Minimum growth of the thread's memory since the last garbage collection before another is triggered. */
 const MIN_GROWTH_BYTES = 8 * 1024 * 1024;
 
+/** The longest time between two collections of an idle thread. Histories and caches expire minutes after a burst. */
+const MAX_INTERVAL_MS = 240_000;
+
 /** Compaction blocks the thread for about 10 ms per MiB, so a larger heap is only collected incrementally. */
 const MAX_COMPACTED_BYTES = 48 * 1024 * 1024;
 
 /**
- * Collects garbage when this thread is idle and its memory has grown. V8 collects only on allocation, so a process that
- * goes idle after a burst of work would otherwise retain its unused memory. With `mayBlock`, it also compacts the heap
- * and returns free pages to the kernel. Returns a function that stops the checks.
+ * Collects garbage when this thread is idle, after growth and otherwise every few minutes. V8 collects only on
+ * allocation, so a process that goes idle after a burst of work would retain its unused memory. With `mayBlock`, it also
+ * compacts a heap that has grown, and returns free pages to the kernel. Returns a function that stops the checks.
  */
 export function collectWhenIdle(clock: Clock, { mayBlock = true } = {}): () => void {
   let baseline = 0;
   let cpuMs = cpuTime(systemClock);
   let collected = false;
+  let collectedAt = clock.monotonic();
   let periodMs = FIRST_CHECK_MS;
   const check = (): void => {
     const before = cpuMs;
@@ -37,14 +41,17 @@ export function collectWhenIdle(clock: Clock, { mayBlock = true } = {}): () => v
     const heap = getHeapStatistics();
     const bytes = heap.total_physical_size + heap.external_memory;
     baseline = collected ? bytes : Math.min(baseline, bytes);
-    const isDue = cpuMs - before < periodMs * IDLE_CPU_SHARE && bytes - baseline > MIN_GROWTH_BYTES;
+    const hasGrown = bytes - baseline > MIN_GROWTH_BYTES;
+    const isIdle = cpuMs - before < periodMs * IDLE_CPU_SHARE;
+    const isDue = isIdle && (hasGrown || clock.monotonic() - collectedAt >= MAX_INTERVAL_MS - QUIET_MS);
     const usage = process.cpuUsage();
     cancel = clock.after(QUIET_MS, () => {
       const { user, system } = process.cpuUsage(usage);
       collected = isDue && (user + system) / 1000 < QUIET_CPU_MS;
       if (collected) {
         periodMs = CHECK_MS;
-        void collect(mayBlock);
+        collectedAt = clock.monotonic();
+        void collect(mayBlock && hasGrown);
       } else if (periodMs === FIRST_CHECK_MS) {
         periodMs = FIRST_RETRY_MS;
       }
