@@ -175,9 +175,10 @@ export function verificationRows(context: RowContext): Row[] {
   const days = settings["backup.verify-days"];
   const results = finishedVerifications(clones).map(({ status }) => status!);
   const lastSuccessAt = pastTime(results.find(({ phase }) => phase === "Verified")?.completionTime, now);
-  const failure = verificationFailure(context);
+  const canVerify = project !== undefined && hasBackups(settings) && volumes.some(isVerifiable);
+  const failure = verificationFailure(context, canVerify);
   const row = { id: VERIFICATION, subject: "verification of the backups", lastSuccessAt, failure };
-  if (project === undefined || !hasBackups(settings) || !volumes.some(isVerifiable)) return failure ? [row] : [];
+  if (!canVerify) return failure ? [row] : [];
   if (days === 0 || isSuspendedProject(project) || workloads.some(skipsVerification))
     return [{ ...row, isOff: failure === undefined }];
   const alert: Lapse = {
@@ -197,16 +198,20 @@ export function verificationRows(context: RowContext): Row[] {
 }
 
 /** Returns the problem of a namespace whose backups are damaged, or else could not be verified. */
-function verificationFailure({ clones, namespace, raised, workloads }: Context): Lapse | undefined {
+function verificationFailure({ clones, namespace, raised, workloads }: Context, canVerify: boolean): Lapse | undefined {
   const finished = finishedVerifications(clones);
   const before = raised.get(VERIFICATION);
+  const verdict = finished.find(isConclusive);
+  const isOptedOut = workloads.some(skipsVerification);
+  // The deletion of a verdict, by a user or after the correction of a clock, does not repair the backups.
+  if (verdict === undefined && before?.type === "BackupVerificationFailed" && canVerify && !isOptedOut)
+    return { ...before, delayMs: 0 };
   // A new verification may have replaced the failed one.
   if (finished.length === 0)
     return before && clones.some(({ spec }) => spec.verify) ? { ...before, delayMs: 0 } : undefined;
-  const verdict = finished.find(isConclusive);
   const isDamaged = verdict?.status?.phase === "Failed";
   const { completionTime, message, phase } = (isDamaged ? verdict : finished[0]!).status!;
-  if (!isDamaged && (phase !== "Inconclusive" || workloads.some(skipsVerification))) return undefined;
+  if (!isDamaged && (phase !== "Inconclusive" || isOptedOut)) return undefined;
   return {
     type: isDamaged ? "BackupVerificationFailed" : "BackupUnverified",
     severity: isDamaged ? "Critical" : "Warning",

@@ -1,7 +1,13 @@
-import type { KubeObject, NotificationChannel, PersistentVolume, ProjectClone } from "@trireme/api";
+import {
+  BACKUP_VERIFY,
+  type KubeObject,
+  type NotificationChannel,
+  type PersistentVolume,
+  type ProjectClone,
+} from "@trireme/api";
 import * as contracts from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
-import { START, World, at, project } from "../../testing/world.ts";
+import { START, World, at, deployment, project } from "../../testing/world.ts";
 import type { ClusterFacts, HealthFacts } from "../facts.ts";
 import { safeguardWarnings, verdictOf } from "../verdict.ts";
 
@@ -39,6 +45,28 @@ describe("a verification", () => {
       { type: "BackupUnverified", summary: "the verification of the backups of blog is overdue" },
     ]);
     expect(blog.run(60, { clones: [ended("Verified", blog.seconds)] }).report.alerts).toEqual([]);
+  });
+
+  it("that has found damage stays an alert without its object, until one succeeds", () => {
+    const blog = world({ ...facts, clones: [ended("Failed", 0, "bad pack")] }).run(60);
+    const { alerts } = blog.report;
+    expect(alerts).toMatchObject([{ type: "BackupVerificationFailed" }]);
+    for (const clones of [[], [ended("Inconclusive", 70)], [ended("Refused", 80)]])
+      expect(blog.changeLeader().run(HOUR, { clones }).report.alerts).toEqual(alerts);
+    expect(rowOf(blog, "backups/verification")?.state).toBe("Lapsed");
+    expect(blog.run(60, { clones: [ended("Verified", blog.seconds)] }).report.alerts).toEqual([]);
+  });
+
+  const optedOut = { ...deployment("web"), metadata: { name: "web", annotations: { [BACKUP_VERIFY]: "false" } } };
+  it.each<[string, Partial<HealthFacts>]>([
+    ["the project is gone", { project: undefined }],
+    ["its backups are gone", { volumes: [volume([])] }],
+    ["backups are disabled", { settings: settings({ "backup.peers": "off" }) }],
+    ["the project opts out", { workloads: [optedOut] }],
+  ])("that has found damage and is deleted raises no alert once %s", (_, change) => {
+    const blog = world({ ...facts, clones: [ended("Failed", 0)] }).run(60);
+    expect(blog.run(HOUR, { clones: [] }).report.alerts).toHaveLength(1);
+    expect(blog.run(HOUR, change).report.alerts?.map(({ id }) => id)).not.toContain("backups/verification");
   });
 
   it("that never starts is an alert, also if the leader changes each day", () => {
