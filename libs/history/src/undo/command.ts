@@ -54,12 +54,22 @@ export async function lastCommand(send: Send, namespace?: string): Promise<strin
   const caller = fieldAt(review, ["status", "userInfo", "username"]);
   const { entries } = await readHistory(send, { type: "change", system: false, namespace, limit: CANDIDATES });
   const own = (entries as Change[]).filter((one) => one.user === caller && !isByRelease(one));
-  const [last] = own;
+  const last = await firstRevertible(send, own);
   const undone = /^tri undo (\d+c?)$/.exec(last?.command?.name ?? "")?.[1];
   const rest = undone === undefined ? undefined : await ignoring("NotFound", planUndo(send, undone));
   const done = own.filter(({ command }) => command?.id === last?.command?.id);
   const isIncomplete = rest?.steps.some((step) => !done.some(({ object }) => isSameName(object, step.object)));
   return isIncomplete ? undone : last && commandId(last);
+}
+
+/** Skips the starts of verifications. They change nothing, and their undo would only delete the result. */
+async function firstRevertible(send: Send, changes: readonly Change[]): Promise<Change | undefined> {
+  for (const change of changes) {
+    if (change.verb !== "create" || builtInKind(change.object) !== "ProjectClone") return change;
+    const { after } = await readChange(send, change.id);
+    if (fieldAt(after, ["spec", "verify"]) !== true) return change;
+  }
+  return undefined;
 }
 
 async function planCommand(send: Send, all: readonly Change[]): Promise<Decision> {
