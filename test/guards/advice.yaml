@@ -32,6 +32,8 @@ libs/diagnosis/src/room.ts:
   tri volume move: null
 libs/diagnosis/src/unscheduled.ts:
   kubectl create: test/e2e/observability/why.test.ts
+libs/history/src/undo/restores.ts:
+  tri undo: null
 libs/release/src/rollback-data.ts:
   tri rollback: test/guards/commands.component.test.ts
 services/cli/src/commands/inspect/history.ts:

@@ -6,13 +6,14 @@ import { planRestoreUndo } from "./restores.ts";
 function restore(name: string, phase: string, spec = {}): ProjectRestore {
   const conditions = [{ type: "Finished", status: phase === "Running" ? "False" : "True" }];
   const volumes = ["db", "uploads", "lost"].map((one) => ({ name: one, part: one, undoable: one !== "lost" }));
-  return { metadata: { name }, spec, status: { phase, conditions, volumes } } as ProjectRestore;
+  return { metadata: { name, uid: name }, spec, status: { phase, conditions, volumes } } as ProjectRestore;
 }
 
 async function undo(items: ProjectRestore[], kind = "ProjectRestore") {
   const namespace = kind === "ProjectRestore" ? "shop" : undefined;
   const object = { apiVersion: "trireme.dev/v1", kind, resource: "any", namespace, name: "r" };
-  const send = async () => ({ items, status: { projects: [{ name: "shop" }] } });
+  const entries = items.map(({ metadata }, i) => ({ id: `9${i}`, verb: "create", object: metadata })).toReversed();
+  const send = async () => ({ items, entries, problems: [], status: { projects: [{ name: "shop" }] } });
   return (await planRestoreUndo(send, { change: { id: "7", object } } as ChangeObjects))![0]!;
 }
 
@@ -27,4 +28,27 @@ it("refuses a restore that is running, gone or undone, and repeats an undo that 
   for (const decision of [undo([restore("r", "Running")]), undo([]), after("Succeeded")])
     expect((await decision).conflicts).toHaveLength(1);
   expect((await after("Failed")).steps[0]?.object.name).toBe("undo-7-2");
+});
+
+function withoutKeptData(name: string, phase: string, reason?: string): ProjectRestore {
+  const { status, ...rest } = restore(name, phase);
+  return { ...rest, status: { ...status, ...(reason && { reason }), volumes: [] } };
+}
+
+it("reports that a failed restore has changed no data, and names the undo of the last one that has", async () => {
+  const failed = withoutKeptData("r", "Failed", "Busy");
+  const unchanged = "ProjectRestore shop/r has failed, and has changed no data.";
+  const earlier = [restore("a", "Succeeded"), restore("b", "Succeeded"), withoutKeptData("c", "Failed", "Cancelled")];
+  expect(await undo([...earlier, failed])).toMatchObject({
+    steps: [],
+    conflicts: [`${unchanged} The last restore that replaced data is b, and \`tri undo 91\` reverts it.`],
+  });
+  expect((await undo([failed])).conflicts).toEqual([unchanged]);
+  expect((await undo([...earlier, withoutKeptData("d", "Succeeded"), failed])).conflicts).toEqual([unchanged]);
+});
+
+it("does not report unchanged data after a failed switch", async () => {
+  expect((await undo([withoutKeptData("r", "Failed", "SwitchFailed")])).conflicts).toEqual([
+    "ProjectRestore shop/r has kept no earlier data.",
+  ]);
 });

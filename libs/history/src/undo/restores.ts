@@ -1,6 +1,7 @@
 /** Plans the undo of a ProjectRestore: another one, which returns the data that it has replaced. */
 import { type NodeRecovery, type ProjectRestore, type ProjectRestoreSpec, isConditionTrue } from "@trireme/api";
-import type { ChangeObjects } from "../changes.ts";
+import { type Change, type ChangeObjects, qualifiedResource } from "../changes.ts";
+import { readHistory } from "../read.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
 import { builtInKind } from "./state.ts";
@@ -12,6 +13,22 @@ export interface Reversal {
   readonly name: string;
   readonly spec: ProjectRestoreSpec;
   readonly loss: string;
+}
+
+/** Of all failures, only that of the switch has changed data. */
+const hasReplacedData = (status: ProjectRestore["status"]): boolean =>
+  status?.phase === "Succeeded" || status?.reason === "SwitchFailed";
+
+/** Returns a sentence with the command that reverts the last restore that replaced data, or "" if there is none. */
+async function adviseUndo(send: Send, namespace: string, restores: readonly ProjectRestore[]): Promise<string> {
+  const { entries } = await readHistory(send, { type: "change", namespace, resource: qualifiedResource(RESTORES) });
+  for (const { id, object, verb } of entries as Change[]) {
+    const { status } = restores.find(({ metadata }) => metadata.uid === object.uid) ?? {};
+    if (verb !== "create" || !hasReplacedData(status)) continue;
+    if (!status?.volumes?.some(({ undoable }) => undoable)) break;
+    return ` The last restore that replaced data is ${object.name}, and \`tri undo ${id}\` reverts it.`;
+  }
+  return "";
 }
 
 /** Returns the restore that reverts the one named `undo`, or why there is none. `id` is that of the undone change. */
@@ -26,6 +43,8 @@ export async function planReversal(
   const subject = `ProjectRestore ${namespace}/${undo}`;
   const { status } = items.find(({ metadata }) => metadata.name === undo) ?? {};
   if (status !== undefined && !isConditionTrue(status, "Finished")) return refusal(`${subject} is still running.`);
+  if (status !== undefined && !hasReplacedData(status))
+    return nothingLeft(`${subject} has failed, and has changed no data.${await adviseUndo(send, namespace, items)}`);
   const volumes = (status?.volumes ?? []).flatMap(({ name, undoable }) => (undoable ? name : []));
   if (volumes.length === 0) return nothingLeft(`${subject} has kept no earlier data.`);
   const attempts = items.filter(({ spec }) => spec.undo === undo);
