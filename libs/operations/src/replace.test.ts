@@ -75,5 +75,6 @@ it("selects the fix by the reason of its own failure", async () => {
     move("Failed", {}, reason).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
   const general = await fixOf("OfLaterRelease");
   expect(await fixOf("NodeUnavailable")).toContain("tri volume restore data -p shop --node NAME");
+  expect(await fixOf("NoKeptData")).toMatch(/short of disk space.*`tri volume snapshots data -p shop`/);
   expect(await fixOf()).toBe(general);
 });

@@ -236,7 +236,10 @@ export function fixFor(reason: ErrorReason | undefined, volume: string): string 
     UnknownClass: "see `tri get storageclasses`",
     UnknownNode: "see `tri get nodes`",
     NoMoveNeeded: "see `tri volume ls`",
-    NoKeptData: "if that change had failed, `tri history` lists earlier ones for `tri undo ID`",
+    NoKeptData:
+      "replaced data is deleted after a day, or earlier if its node runs short of disk space; " +
+      `\`tri volume snapshots ${volume}\` lists the backups that you can restore instead. ` +
+      "A failed import has replaced no data: `tri history` lists earlier changes for `tri undo ID`",
     NodeUnavailable:
       "start the node and run this command again. If the volume's node is lost, " +
       `\`tri volume restore ${volume} --node NAME\` discards the writes since its last backup`,
