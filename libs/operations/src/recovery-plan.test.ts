@@ -162,6 +162,13 @@ it("keeps the data of surviving volumes, and names those that can return to the 
   });
 });
 
+it.each([false, true])("skips a backup that is dated in the future, and names it (survivors: %s)", (survivors) => {
+  const { restore, warnings } = recover({ db: [600, 4], uploads: [600, 4] }, survivors);
+  expect(restore.backup).toBe("db4");
+  expect(warnings).toContainEqual(expect.stringContaining("backup db600 is dated in the future"));
+  expect(recover({ db: [600] }, survivors).rows).toEqual([["shop/db", "dated in the future", "large"]]);
+});
+
 it("returns the surviving volumes to the instant of the lost ones on request, and shows that", () => {
   expect(recover({ db: [4, 2], uploads: [3, 2] })).toEqual({
     name: "shop",

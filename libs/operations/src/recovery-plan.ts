@@ -8,7 +8,6 @@ import {
   type ProjectBackup,
   type ProjectRestoreSpec,
   controllerOf,
-  humanDuration,
   isNodeReady,
   isPodTerminal,
   labelSelectorMatches,
@@ -18,6 +17,7 @@ import {
   LOCAL_PATH_ROOT,
   activeReplacementOf,
   claimKeyOf,
+  describeBackupAge,
   generationOf,
   grantsOf,
   homeOf,
@@ -31,7 +31,7 @@ import {
 } from "@trireme/contracts";
 import { type ClusterObjects, claimNamesOf, clusterOf, groupByPods, schedule } from "@trireme/scheduling";
 import { problemError } from "./port.ts";
-import { describeMix, selectSet } from "./restore-plan.ts";
+import { describeMix, selectPastSet } from "./restore-plan.ts";
 
 export interface RecoveryFacts extends ClusterObjects {
   readonly nodes: readonly Node[];
@@ -269,7 +269,7 @@ export function planProjects(
     const backups = facts.backups.filter(({ metadata }) => metadata.namespace === name);
     const nodes = new Map(own.map(({ volume, node }) => [volume.spec.claimRef!.name!, node]));
     const homes = own.map(({ volume }) => homeOf(volume));
-    const whole = selectSet(claims, backups, {}, homes);
+    const whole = selectPastSet(claims, backups, {}, now, homes);
     const covered = whole.volumes.filter(({ claim }) => nodes.has(claim.metadata.name));
     const others = whole.volumes.filter((one) => !covered.includes(one));
     const isWhole =
@@ -278,9 +278,10 @@ export function planProjects(
     const set =
       restoresSurvivors && survivors.length > 0
         ? { ...whole, volumes: [...covered, ...others] }
-        : selectSet(claims, backups, { volumes: [...nodes.keys()] }, homes);
+        : selectPastSet(claims, backups, { volumes: [...nodes.keys()] }, now, homes);
     const volumes = set.volumes.map(({ claim }) => claim.metadata.name);
     const mix = describeMix(claims, set);
+    const skips = set.skipped === undefined ? [] : [`backup ${set.skipped} is dated in the future, and is skipped`];
     const backup = set.id === undefined ? {} : { backup: set.id };
     return {
       name,
@@ -288,10 +289,10 @@ export function planProjects(
       survivors,
       rows: set.volumes.map(({ claim: { metadata }, snapshot }) => [
         `${name}/${metadata.name}`,
-        snapshot ? `${humanDuration(now - snapshot.at)} old` : "unknown",
+        snapshot ? describeBackupAge(snapshot.at, now) : "unknown",
         nodes.get(metadata.name) ?? "stays, and loses its newer data",
       ]),
-      warnings: mix.map((text) => `warning: in ${name}, ${text}`),
+      warnings: [...skips, ...mix].map((text) => `warning: in ${name}, ${text}`),
     };
   });
 }

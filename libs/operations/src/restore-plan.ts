@@ -5,10 +5,17 @@ import {
   type ProjectRestoreSpec,
   type ProjectRevision,
   formatTime,
-  humanDuration,
   parseTime,
 } from "@trireme/api";
-import { VOLUME_ANNOTATIONS, type VolumeSnapshot, snapshotSet, snapshotsOfClaim } from "@trireme/contracts";
+import { isFuture } from "@trireme/base";
+import {
+  VOLUME_ANNOTATIONS,
+  type VolumeSnapshot,
+  describeBackupAge,
+  pastSnapshots,
+  snapshotSet,
+  snapshotsOfClaim,
+} from "@trireme/contracts";
 
 const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
 
@@ -41,21 +48,23 @@ export interface SnapshotSet {
 /**
  * Selects the snapshots of a restore from the claims and backups of a namespace. Without an ID, they are those of the
  * newest backup, or else of the newest common instant, or else the newest one of each claim. Copies that only
- * `lostNodes` hold do not count.
+ * `lostNodes` hold do not count, and neither do those that are dated after `now`.
  */
 export function selectSet(
   claims: readonly PersistentVolumeClaim[],
   backups: readonly ProjectBackup[],
   { backup, volumes: named = [] }: Pick<ProjectRestoreSpec, "backup" | "volumes">,
   lostNodes: readonly string[] = [],
+  now = Infinity,
 ): SnapshotSet {
   const sets = backups
     .filter(({ status }) => status?.phase === "Succeeded")
     .map(({ metadata, status }) => ({ id: metadata.name, at: parseTime(status?.time ?? "") ?? 0, status }))
+    .filter(({ at }) => !isFuture(at, now))
     .toSorted((a, b) => b.at - a.at);
   const listOf = (claim: PersistentVolumeClaim): VolumeSnapshot[] => {
     const listed = snapshotsOfClaim(claim);
-    if (listed.length > 0) return listed.filter(({ holder = "" }) => !lostNodes.includes(holder));
+    if (listed.length > 0) return pastSnapshots(listed, now).filter(({ holder = "" }) => !lostNodes.includes(holder));
     // A claim that was created again lists the snapshots of its name only after its first backup.
     return sets.flatMap(({ at, status }) => {
       const id = status?.volumes?.find(({ name }) => name === nameOf(claim))?.snapshot;
@@ -74,6 +83,24 @@ export function selectSet(
       lists[i]!.find(({ at }) => (anchor ? at === anchor.at : !backup)),
   }));
   return { volumes: volumes.filter(({ snapshot }) => snapshot ?? named.length > 0), id: backup ?? anchor?.id };
+}
+
+/**
+ * Like {@link selectSet}, but prefers an earlier set to a newest one that is dated in the future, which is then named
+ * in `skipped`. The caller must report that, since `now` may be the wrong one of the two times.
+ */
+export function selectPastSet(
+  claims: readonly PersistentVolumeClaim[],
+  backups: readonly ProjectBackup[],
+  wanted: Pick<ProjectRestoreSpec, "backup" | "volumes">,
+  now: number,
+  lostNodes: readonly string[] = [],
+): SnapshotSet & { readonly skipped?: string } {
+  const newest = selectSet(claims, backups, wanted, lostNodes);
+  const future = newest.volumes.find(({ snapshot }) => snapshot && isFuture(snapshot.at, now))?.snapshot;
+  if (wanted.backup || future === undefined) return newest;
+  const past = selectSet(claims, backups, wanted, lostNodes, now);
+  return past.id === undefined ? newest : { ...past, skipped: newest.id ?? future.id };
 }
 
 /** Returns the sentences that say how a restore mixes instants. Empty if it does not. */
@@ -113,9 +140,10 @@ export function planRestore(
   });
   const oldest = Math.min(...set.volumes.map(({ snapshot }) => snapshot?.at ?? Infinity));
   const isKnown = oldest !== Infinity;
-  const age = isKnown ? `${set.id ? "which is" : "up to"} ${humanDuration(now - oldest)} old` : "whose age is unknown";
+  const lead = set.id || isFuture(oldest, now) ? "which is" : "up to";
+  const age = isKnown ? `${lead} ${describeBackupAge(oldest, now)}` : "whose age is unknown";
   const source = set.id ? `backup ${set.id}` : "the newest backup of each volume";
-  const loss = `Everything written since ${isKnown ? formatTime(oldest) : "then"} is lost`;
+  const loss = `Everything written since ${isKnown && !isFuture(oldest, now) ? formatTime(oldest) : "then"} is lost`;
   const mix = describeMix(claims, set);
   const volumes = set.volumes.map(({ claim }) => nameOf(claim));
   const omitted = wanted.volumes?.length ? [] : savedVolumes(backups, set).filter((name) => !volumes.includes(name));

@@ -15,7 +15,7 @@ import { cancelPatch, isCancelRequested } from "@trireme/contracts";
 import { POLL_MS, awaitFinished, requestName } from "./follow.ts";
 import { type Api, type Interruptible, type Print, type Problem, problemError, uninterrupted } from "./port.ts";
 import { awaitRestart, fixFor, readyUsers } from "./replace.ts";
-import { type RestorePlan, planRestore } from "./restore-plan.ts";
+import { type RestorePlan, type SnapshotSet, planRestore, selectPastSet } from "./restore-plan.ts";
 
 /** The values of `status.reason`. Only `SwitchFailed` has changed data. */
 export type RestoreFailure =
@@ -28,7 +28,23 @@ export type RestoreFailure =
   | "SwitchFailed"
   | "VolumeFailed";
 
-/** Changes nothing. Throws if there is no such backup, or if one of its volumes would be left out without `force`. */
+/** Selects the snapshots of a restore. Throws if `wanted` names no backup, and a wrong clock hides the newest one. */
+export function requireCertainSet(
+  claims: readonly PersistentVolumeClaim[],
+  backups: readonly ProjectBackup[],
+  wanted: Pick<ProjectRestoreSpec, "backup" | "volumes">,
+): SnapshotSet {
+  const { skipped, ...set } = selectPastSet(claims, backups, wanted, Date.now());
+  if (skipped === undefined) return set;
+  throw problemError("conflict", `backup ${skipped} is dated in the future, so backup ${set.id} may be newer`, {
+    fix: `run this command again with the ID ${set.id}, or with ${skipped} if the clock of this computer is behind`,
+  });
+}
+
+/**
+ * Changes nothing. Throws if there is no such backup, if the newest one is uncertain, or if one of its volumes would be
+ * left out without `force`.
+ */
 export async function readRestorePlan(
   client: Api,
   namespace: string,
@@ -37,6 +53,7 @@ export async function readRestorePlan(
 ): Promise<RestorePlan> {
   const claims = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const backups = await client.resource<ProjectBackup>(PROJECTBACKUPS, namespace).list();
+  requireCertainSet(claims.items, backups.items, wanted);
   const plan = planRestore(claims.items, backups.items, wanted, Date.now());
   if (plan.spec.volumes.length === 0) {
     throw problemError("no-backup", `${namespace} has no backup${wanted.backup ? ` "${wanted.backup}"` : ""}`, {

@@ -1,4 +1,4 @@
-import { type PersistentVolume, type PersistentVolumeClaim, type ListedSnapshot } from "@trireme/api";
+import { type PersistentVolume, type PersistentVolumeClaim, type ListedSnapshot, humanDuration } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import { homeOf, recordOf } from "./record.ts";
 
@@ -13,6 +13,11 @@ export function snapshotsOf(volume: PersistentVolume): readonly VolumeSnapshot[]
 /** Leaves out the snapshots that a wrong clock has dated after `now`, which would be the newest until that date. */
 export function pastSnapshots(snapshots: readonly VolumeSnapshot[], now: number): VolumeSnapshot[] {
   return snapshots.filter(({ at }) => !isFuture(at, now));
+}
+
+/** Returns the age of a backup, such as "5h old", also if the clock that has dated it was ahead. */
+export function describeBackupAge(at: number, now: number): string {
+  return isFuture(at, now) ? "dated in the future" : `${humanDuration(Math.max(0, now - at))} old`;
 }
 
 /** Returns the {@link pastSnapshots} that would survive the loss of the volume's node, newest first. */

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { serviceName } from "@trireme/compose";
 import { BACKUP_EXCLUDED, VOLUME_ANNOTATIONS, backupReaderName, withoutMembers } from "@trireme/contracts";
-import { awaitRequest, selectSet, submitRequest } from "@trireme/operations";
+import { awaitRequest, requireCertainSet, submitRequest } from "@trireme/operations";
 import { printNote } from "../../kubectl/objects/output.ts";
 import { download } from "../../kubectl/pods/copy.ts";
 import type { Access } from "../../shared/access/access.ts";
@@ -39,7 +39,7 @@ export async function copyFromBackup(access: Access, request: Request): Promise<
   const { name } = claim.metadata;
   const backups = await client.resource<ProjectBackup>(PROJECTBACKUPS, namespace).list();
   const wanted = { volumes: [name], ...(backup !== "latest" && { backup }) };
-  const snapshot = selectSet(items, backups.items, wanted).volumes[0]?.snapshot;
+  const snapshot = requireCertainSet(items, backups.items, wanted).volumes[0]?.snapshot;
   if (snapshot === undefined)
     throw cliError("no-backup", `volume ${name} has no backup "${backup}"`, {
       fix: `see \`tri backup list -p ${namespace}\``,
