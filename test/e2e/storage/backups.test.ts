@@ -96,6 +96,7 @@ it("one command enables the backups of volumes and of the cluster's state", asyn
   await dropKeptImages();
   const enabled = await triOk("backup", "enable", repository);
   expect(enabled).toMatch(/password of the repository.*\n\n {2}[0-9a-f]{40}\n/);
+  expect(enabled).toContain(`created a new repository in ${repository}\n`);
   expect(enabled).toContain(`backup of project ${NS}\n`);
   // A server may have saved the state too, once it saw the setting.
   expect(readdirSync(join(repository, "cluster/snapshots"))).not.toEqual([]);

@@ -1,6 +1,6 @@
 /** The steps of `backup enable` and `backup disable`. */
 import { writeFileSync } from "node:fs";
-import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NODES, type Node, nextStart, parseCronSchedule } from "@trireme/api";
 import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { BACKUP_EXCLUDED, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/contracts";
@@ -16,6 +16,7 @@ import {
   PASSWORD,
   chooseCredentials,
   patchSettings,
+  readBackupSettings,
   readCredentials,
   writeCredentials,
 } from "../../projects/volumes/backup-settings.ts";
@@ -29,6 +30,13 @@ export interface Schedule {
 
 /** Returns the schedule in cron format, if the options have one. */
 export function scheduleOf({ every, schedule }: Schedule): string | undefined {
+  // The server rejects a schedule that cannot be parsed.
+  const cron = parseCronSchedule(schedule ?? "none");
+  if (typeof cron !== "string" && nextStart(cron, () => 0, Date.now()) === undefined) {
+    throw cliError("usage", `the schedule "${schedule}" never starts a backup`, {
+      fix: "name a day that exists, or use --schedule none for backups only on request",
+    });
+  }
   if (every === undefined) return schedule;
   const [, count, unit] = /^(\d+)([mh])$/.exec(every) ?? [];
   const minutes = Number(count) * (unit === "h" ? 60 : 1);
@@ -60,8 +68,15 @@ export async function configurePeers(client: ApiClient, options: Schedule): Prom
   });
 }
 
-/** Stores a repository and its credentials in the cluster, after it has opened or created the repository with them. */
-export async function configureRepository(client: ApiClient, root: string, options: Schedule): Promise<void> {
+/**
+ * Stores a repository and its credentials in the cluster, after it has opened or created the repository with them.
+ * Throws if the repository in use is missing: an empty one in its mount point would hide the loss of the backups.
+ */
+export async function configureRepository(
+  client: ApiClient,
+  root: string,
+  options: Schedule,
+): Promise<{ isCreated: boolean }> {
   const data = {
     "backup.repository": root,
     "backup.schedule": scheduleOf(options),
@@ -71,8 +86,15 @@ export async function configureRepository(client: ApiClient, root: string, optio
   const dryRun = { body: { data }, headers: { "content-type": "application/merge-patch+json" } };
   parseResponse(await client.raw("PATCH", `/api/v1/namespaces/${namespace}/configmaps/${name}?dryRun=All`, dryRun));
   const { credentials, isGenerated } = chooseCredentials(root, await readCredentials(client), process.env);
-  await withRepository({ root, credentials }, async (repository) => {
-    if (await repository.exists()) return;
+  const isInUse = (await readBackupSettings(client)).repository === root;
+  const isCreated = await withRepository({ root, credentials }, async (repository) => {
+    if (await repository.exists()) return false;
+    if (isInUse) {
+      throw cliError("backup-failed", "the repository that has the cluster's backups is missing", {
+        place: root,
+        fix: "mount it or bring it back; to start an empty repository there, run `tri backup disable` first",
+      });
+    }
     if (isGenerated) {
       // Show and store the password first: a repository without its password is of no use.
       const text = `password of the repository. Write it down and keep it separate from backups:\n\n  ${credentials.get(PASSWORD)}\n\n`;
@@ -80,9 +102,11 @@ export async function configureRepository(client: ApiClient, root: string, optio
       await writeCredentials(client, credentials);
     }
     await repository.create();
+    return true;
   });
   await writeCredentials(client, credentials);
   await patchSettings(client, { data });
+  return { isCreated };
 }
 
 /** Backs up each project once. This also shows whether its nodes have restic and reach the repository. */

@@ -157,7 +157,8 @@ function enableCommand(): Command {
     await inCluster(servers, options, async (client) => {
       if (repository === undefined) await configurePeers(client, options);
       else {
-        await configureRepository(client, repository, options);
+        const { isCreated } = await configureRepository(client, repository, options);
+        if (isCreated) printLine(`created a new repository in ${repository}`);
         if (repository.startsWith("s3:")) progress.note(await checkVersions(repository, await readCredentials(client)));
         if (repository.startsWith("/") && servers.dataDir !== undefined)
           progress.note(
