@@ -38,15 +38,25 @@ async function verifyBackups(client: ApiClient, projects: readonly string[], tim
     const created = await client.resource<ProjectClone>(PROJECTCLONES, project).create(request);
     const state = `the verification continues in the cluster; see \`tri get projectclones -p ${project}\``;
     const clone = await interruptible(state, () => awaitClone(client, created, createProgress()));
-    const fix = isConditionTrue(clone.status, "Restored")
-      ? `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``
-      : "see `tri backup status` for the backups and their destination";
+    const fix = verificationFix(project, clone.status);
     if (clone.status?.phase !== "Verified") problems.push(...cloneError(clone, fix).problems);
     printLine(
       printable(`backups of ${project}: ${verificationText([clone], Date.parse(clone.status!.completionTime!))}`),
     );
   }
   if (problems.length > 0) throw new CliError(problems);
+}
+
+/** Returns the advice after a verification that has not succeeded. */
+export function verificationFix(project: string, status: ProjectClone["status"]): string {
+  if (isConditionTrue(status, "Restored"))
+    return `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``;
+  if (status?.phase !== "Failed") return "see `tri backup status` for the backups and their destination";
+  // restic does not upload data again that its index lists, even if the file with that data is damaged.
+  return (
+    "new backups can reuse damaged data, so run `tri backup enable REPOSITORY` with a new, empty directory or " +
+    `bucket, and then \`tri backup verify ${project}\``
+  );
 }
 
 /** Returns the projects with writable volumes, other than copies. */
