@@ -73,7 +73,8 @@ export function backupRows(context: Context): Row[] {
     };
     if (error !== undefined) return { ...row, failure: alert };
     const since = lastSuccessAt ?? pastTime(volume.metadata.creationTimestamp, now) ?? now;
-    return { ...row, deadline: { at: backupDeadline(settings, since), alert } };
+    const at = backupDeadline(settings, since);
+    return at === Infinity ? { ...row, isOff: true } : { ...row, deadline: { at, alert } };
   });
 }
 

@@ -25,16 +25,21 @@ export function channelRows(context: Context): Row[] {
   return rows;
 }
 
-function channelRow({ namespace, now }: Context, channel: NotificationChannel): Row {
+function channelRow({ namespace, now, timers }: Context, channel: NotificationChannel): Row {
   const { name } = channel.metadata;
   const { error, lastSentTime } = channel.status ?? {};
   // The status of a heartbeat does not record each request.
   const lastSuccessAt = isHeartbeat(channel) ? undefined : pastTime(lastSentTime, now);
   const row = { id: `channel/${name}`, subject: `channel ${name}`, lastSuccessAt };
-  if (!error) return row;
+  const scope = namespace === CLUSTER_CHANNELS ? "" : sh` -p ${namespace}`;
+  if (!error) {
+    const { mutedUntil = "" } = channel.spec;
+    if (isHeartbeat(channel) || timers.hasPassed(Date.parse(mutedUntil))) return row;
+    const text = `channel ${name} is muted until ${mutedUntil}`;
+    return { ...row, isOff: true, warning: { text, fix: sh`tri notify mute ${name} --off` + scope } };
+  }
   const summary = `channel ${name} gets no messages`;
-  const fix =
-    namespace === CLUSTER_CHANNELS ? sh`tri notify test ${name}` : sh`tri notify test ${name} -p ${namespace}`;
+  const fix = sh`tri notify test ${name}` + scope;
   const reason = quoted(error);
   const failure: Lapse = { type: "ChannelFailing", severity: "Warning", summary, reason, fix, delayMs: FAILING_MS };
   return { ...row, failure, warning: { text: `${summary}: ${error}`, fix } };

@@ -87,6 +87,15 @@ describe("a verification", () => {
   });
 });
 
+it.each([
+  ["none", "Off"],
+  ["0 0 31 2 *", "Off"],
+  ["0 2 * * *", "Active"],
+])("the backup of a volume on the schedule %s is %s", (schedule, state) => {
+  const blog = world({ settings: settings({ "backup.schedule": schedule }), volumes: [volume()] });
+  expect(rowOf(blog, "backup/data")).toMatchObject({ state, lastSuccessTime: at(0) });
+});
+
 it("a volume that never gets its first backup is an alert", () => {
   const blog = world({ settings: settings({ "backup.schedule": "0 * * * *" }), volumes: [volume([])] });
   expect(blog.run(2 * HOUR).begun).toEqual([]);
@@ -191,6 +200,13 @@ describe("channels", () => {
     const servers = Array.from({ length }, (_, i) => ({ addresses: [`10.0.0.${i}`], conditions: { ready: true } }));
     const system = world({ cluster: cluster({ servers }), channels }).run(DAY);
     expect([warningsOf(system), verdictOf([system.report]).state]).toEqual([warnings, "Healthy"]);
+  });
+
+  it("that are muted are off, with a warning, until the muting ends", () => {
+    const blog = world({ channels: [{ ...mail, spec: { ...mail.spec, mutedUntil: at(HOUR) } }] });
+    expect(rowOf(blog, "channel/mail")).toMatchObject({ state: "Off", fix: "tri notify mute mail --off -p blog" });
+    expect([warningsOf(blog), blog.report.alerts]).toEqual([[`channel mail is muted until ${at(HOUR)}`], []]);
+    expect([rowOf(blog.run(HOUR), "channel/mail")?.state, warningsOf(blog)]).toEqual(["Active", []]);
   });
 
   it("that fail are a warning at once, and an alert instead after ten minutes", () => {
