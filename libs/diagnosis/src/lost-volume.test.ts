@@ -82,6 +82,11 @@ it("names the volume on a node that is down, the age of its backup, and the comm
   expect(text).toContain("also on node2: blog/uploads");
 });
 
+it("names the backup that a recovery restores, and not one that is dated in the future", async () => {
+  const { text } = await explain(OTHERS, [{ id: "future", at: Date.UTC(2100, 0) }, ...BACKUP]);
+  expect(text).toContain("its last backup is 5h old");
+});
+
 it("proposes only the restore once the node has been removed", async () => {
   const { text, commands } = await explain(OTHERS, BACKUP);
   expect(text).toContain("is stuck on node2, which has been removed");

@@ -1,12 +1,14 @@
-import { HOSTNAME_LABEL, type PersistentVolumeClaim, type Pod, humanDuration, isNodeReady } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolumeClaim, type Pod, isNodeReady } from "@trireme/api";
 import {
   claimKeyOf,
   conflictCommand,
   copyRecordOf,
   copyRestoreCommand,
+  describeBackupAge,
   epochCheckProblem,
   freshCopyOf,
   partialCopiesOf,
+  pastSnapshots,
   recordOf,
   snapshotsOf,
 } from "@trireme/contracts";
@@ -43,7 +45,7 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
   if (copy !== undefined) {
     const outcome = down && freshCopyOf(volume) ? "continues from it by itself" : "continues from it only on request";
     const details = [
-      `its copy on ${copy.holder} is ${humanDuration(facts.now - copy.at)} old; it ${outcome}`,
+      `its copy on ${copy.holder} is ${describeBackupAge(copy.at, facts.now)}; it ${outcome}`,
       ...alsoStuck,
     ];
     const fixes = [
@@ -51,7 +53,8 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
     ];
     return problem(claim, message, { details, causes: down ? [down] : [], fixes });
   }
-  const last = snapshotsOf(volume).find(({ holder }) => holder !== home);
+  const surviving = snapshotsOf(volume).filter(({ holder }) => holder !== home);
+  const last = pastSnapshots(surviving, facts.now)[0] ?? surviving[0];
   if (last === undefined) {
     const { path } = volume.spec.local ?? volume.spec.hostPath ?? {};
     const partial = partialCopiesOf(volume);
@@ -70,12 +73,9 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
     const causes = down === undefined ? [] : [{ ...down, fixes: down.fixes.filter(isUseful) }];
     return problem(claim, message, { details, causes, fixes: down === undefined ? [rejoin, later] : [later] });
   }
-  const age = humanDuration(facts.now - last.at);
+  const age = describeBackupAge(last.at, facts.now);
   return problem(claim, message, {
-    details: [
-      `its last backup is ${age} old (snapshot ${last.id}); a restore loses what was written since`,
-      ...alsoStuck,
-    ],
+    details: [`its last backup is ${age} (snapshot ${last.id}); a restore loses what was written since`, ...alsoStuck],
     causes: down === undefined ? [] : [down],
     fixes: down === undefined ? [recoverNode(home)] : [],
   });
