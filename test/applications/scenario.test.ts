@@ -21,7 +21,7 @@ const HEALTHY_MS = 420_000;
 const FIRST_WRITE_MS = 60_000;
 
 /** Each event leaves the files and the machines as it has found them. */
-const PLANNED_EVENTS: [string, (site: Site, application: Application) => Promise<unknown>][] = [
+const PLANNED_EVENTS: [string, (site: Site, application: Application, visitor: Visitor) => Promise<unknown>][] = [
   [
     "two releases",
     async (site, { goodRelease }) => {
@@ -31,7 +31,8 @@ const PLANNED_EVENTS: [string, (site: Site, application: Application) => Promise
       }
     },
   ],
-  ["a drain of each machine", (site) => site.drainEach()],
+  // A waiting visitor repeats its SYN only every few seconds, and would otherwise meet the wait of the next drain too.
+  ["a drain of each machine", (site, _, visitor) => site.drainEach(() => visitor.nextWrite())],
 ];
 
 describe.each(readdirSync(PROJECTS))("%s", (name) => {
@@ -136,7 +137,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
 
   it.for(PLANNED_EVENTS)("fails no page in %s", async ([, commands], { skip }) => {
     skip(!application.startsWithinWait, "may need longer to start than visitors wait");
-    expect(await visitor.failuresDuring(() => commands(site, application))).toEqual([]);
+    expect(await visitor.failuresDuring(() => commands(site, application, visitor))).toEqual([]);
     await visitor.verify();
   });
 

@@ -72,8 +72,11 @@ export class Site {
   }
 
   /** Drains and uncordons the machines in turn. A drain that would stop a service fails, since nobody confirms it. */
-  async drainEach(): Promise<void> {
-    for (const { name } of this.#nodes) await this.tri.ok(`tri node drain ${name}; tri node uncordon ${name}`);
+  async drainEach(afterEach: () => Promise<unknown>): Promise<void> {
+    for (const { name } of this.#nodes) {
+      await this.tri.ok(`tri node drain ${name}; tri node uncordon ${name}`);
+      await afterEach();
+    }
   }
 
   /** Returns the machine that runs a service, or its primary. */
