@@ -80,7 +80,7 @@ async function admitRestore(): Promise<void> {
 }
 
 it("a restore shows what is lost, and needs a confirmation", async () => {
-  await expect(run("tri backup restore -n shop")).rejects.toThrow(/not confirmed[^]*db, uploads[^]*since\s+2099-01-01/);
+  await expect(run("tri backup restore -n shop")).rejects.toThrow(/not confirmed[^]*db, uploads[^]*written\s+since/);
   await expect(run("tri volume restore db -n shop")).rejects.toThrow(/data of uploads stays[^]*not confirmed/);
   expect(await restores()).toEqual([]);
 });
