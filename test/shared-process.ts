@@ -1,6 +1,6 @@
 /** Setup of unit and component tests. Runs before each file. */
 import { flushCompileCache } from "node:module";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, vi } from "vitest";
 
 /** Seed of the property tests. Fixed, so that failures are reproducible. TRIREME_SEED=<number> overrides it. */

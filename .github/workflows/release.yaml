@@ -89,7 +89,7 @@ jobs:
     steps:
       # Trusted publishing needs npm 11.5.1 or newer.
       - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
-        with: { node-version: 24, package-manager-cache: false }
+        with: { node-version: 26, package-manager-cache: false }
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with: { artifact-ids: "${{ needs.build.outputs.artifact }}" }
       - name: Upload the npm packages

@@ -95,7 +95,7 @@ const common = {
   bundle: true,
   platform: "node",
   format: "esm",
-  target: "node24",
+  target: "node26",
   minifySyntax: true,
   minifyWhitespace: true,
   sourcemap: "external",

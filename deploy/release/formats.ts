@@ -17,10 +17,11 @@ export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 
 /** Packages that provide the same programs. */
 const ALTERNATIVES: Readonly<Record<string, string>> = { "busybox-static": "busybox | iputils-arping" };
-const REQUIRED = distributionPrograms(true);
+/** Node links libatomic, which a minimal system lacks. */
+const REQUIRED: readonly ProgramName[] = [...distributionPrograms(true), "libatomic.so.1"];
 /** For the network of a local cluster, for backups, and to return free memory. RHEL has jemalloc only in EPEL. */
 const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rsync", "libjemalloc.so.2"];
-/** The libraries that Node and the runtime link. */
+/** The libraries that Node and the runtime link, and that each system with systemd has. */
 const LIBRARIES = [`libc6 (>= ${GLIBC})`, "libgcc-s1", "libseccomp2", "libstdc++6"];
 /** The programs whose Debian packages start a service. */
 const SERVICES: readonly ProgramName[] = ["haproxy"];
@@ -111,7 +112,7 @@ export function packNpm(fields: object, files: readonly FileEntry[], { version, 
   // npm rejects the provenance of a package that does not name the repository of the workflow.
   const source = process.env.GITHUB_REPOSITORY;
   const repository = source ? { type: "git", url: `git+https://github.com/${source}.git` } : undefined;
-  const manifest = { ...fields, version, repository, license: "Apache-2.0", engines: { node: ">=24" } };
+  const manifest = { ...fields, version, repository, license: "Apache-2.0", engines: { node: ">=26" } };
   const entries = [fileEntry("package.json", `${JSON.stringify(manifest, null, 2)}\n`), ...files];
   return packTarGz(below("package", entries), time, CACHE);
 }

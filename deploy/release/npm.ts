@@ -64,7 +64,7 @@ async function bundle(entry: string, format: "esm" | "cjs") {
     entryPoints: [entry],
     bundle: true,
     platform: "node",
-    target: "node24",
+    target: "node26",
     format,
     external: EXTERNAL,
     dropLabels: ["ONLY_IN_PROGRAMS"],

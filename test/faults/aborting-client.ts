@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import type { Duplex } from "node:stream";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const HOST = "127.0.0.1";
 
@@ -34,7 +34,7 @@ export async function abortRepeatedly(endpoint: Endpoint, request: Request): Pro
   // The first request of a kind is much slower.
   await complete(endpoint, request);
   const tookMs = await complete(endpoint, request);
-  for (const [round, percent] of fc.sample(fc.noBias(fc.nat(110)), ROUNDS).entries()) {
+  for (const [round, percent] of (await fc.sample(fc.noBias(fc.nat(110)), { numRuns: ROUNDS })).entries()) {
     const { aborts, close, stream } = await send(endpoint, request);
     stream.resume();
     // A timer waits at least a millisecond, which is too long for some requests.

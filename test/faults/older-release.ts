@@ -27,7 +27,7 @@ export function olderRelease(): { readonly bundles: string; readonly name: strin
   node("@bufbuild/buf/bin/buf", "generate");
   const banner =
     'import{createRequire as __createRequire}from"node:module";const require=__createRequire(import.meta.url);';
-  const options = ["--bundle", "--platform=node", "--format=esm", "--target=node24", "--log-level=warning"];
+  const options = ["--bundle", "--platform=node", "--format=esm", "--target=node26", "--log-level=warning"];
   const out = [`--outfile=${bundles}.new/state-store.mjs`, `--banner:js=${banner}`];
   node("esbuild/bin/esbuild", "services/state-store/src/main.ts", ...options, ...out);
   renameSync(`${bundles}.new`, bundles);

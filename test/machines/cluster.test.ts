@@ -59,7 +59,7 @@ async function startIssuer(): Promise<string> {
 async function prepareLaptop(): Promise<void> {
   await laptop.put(process.execPath, "/usr/local/bin/node");
   await laptop.ok(
-    `set -e; chmod 755 /usr/local/bin/node; useradd -m dev; mkdir /opt/client
+    `set -e; apt-get update; apt-get install -y libatomic1; chmod 755 /usr/local/bin/node; useradd -m dev; mkdir /opt/client
     tar -xzf ${release}/${readdirSync(release).find((name) => /^trireme-\d.*\.tgz$/.test(name))} -C /opt/client --strip-components=1
     ln -s "/opt/client/$(node -p 'require("/opt/client/package.json").bin.tri')" /usr/local/bin/tri
     cp -rL ${release} /home/dev/release`,

@@ -11,7 +11,7 @@ ARCH=$(dpkg --print-architecture)
 # What a provider's image contains.
 INSTALLED=(systemd systemd-sysv systemd-resolved udev dbus kmod apparmor ca-certificates openssh-server sudo iproute2 procps curl)
 # What Trireme installs, with dependencies.
-AVAILABLE=(nftables iptables conntrack haproxy busybox-static slirp4netns rclone restic rsync wireguard-tools)
+AVAILABLE=(nftables iptables conntrack haproxy busybox-static libatomic1 slirp4netns rclone restic rsync wireguard-tools)
 # Only the tests of the installation use another suite.
 if [ "$SUITE" = trixie ]; then
   INSTALLED+=("linux-image-cloud-$ARCH" tiny-initramfs)

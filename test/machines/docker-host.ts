@@ -14,13 +14,14 @@ const MIRROR = `http.createServer(({ url }, response) =>
 /** The base image is the machine's own Debian with Node. As with Docker Desktop, the user cannot reach containers. */
 const SETUP = `set -e
   chmod 755 /usr/local/bin/node
+  apt-get update && apt-get install -y libatomic1
   cd /
   tar -cf /var/tmp/base.tar --exclude=usr/{lib/modules,share/doc,share/locale} --exclude=etc/resolv.conf \
     --transform='s,^etc/apt/sources.list$,etc/apt/unused,' bin etc lib* sbin usr var/{cache,lib/apt,lib/dpkg,log/apt,run} \
     --no-recursion root run tmp
   echo 'deb [trusted=yes] http://172.17.0.1:3142 ./' >/tmp/sources.list
   tar -rf /var/tmp/base.tar -C /tmp --transform='s,^,etc/apt/,' sources.list
-  apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y docker.io docker-cli
+  DEBIAN_FRONTEND=noninteractive apt-get install -y docker.io docker-cli
   docker import /var/tmp/base.tar ${BASE_IMAGE}
   systemd-run node -e '${MIRROR}'
   useradd --create-home --groups docker dev

@@ -85,7 +85,7 @@ it("has a client that compiles and runs, as do the examples of its README", asyn
   await using plane = await startControlPlane();
   const env = { KUBECONFIG: plane.getKubeconfig() };
   await exec([process.execPath, "main.ts"], env);
-  await exec([process.execPath, "--experimental-transform-types", "required.cts"], env);
+  await exec([process.execPath, "--input-type=commonjs", "--eval", required.replace("import", "const")], env);
   await exec([join(ROOT, "node_modules/.bin/buf"), "build", "node_modules/@trireme/grpc-client/proto"]);
 });
 

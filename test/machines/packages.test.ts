@@ -165,7 +165,7 @@ describe("the checkout and the archive", () => {
   it("install nothing for a dry run, help, a client command or a check", async () => {
     machine = await machineWithDocker("archive");
     await machine.put(process.execPath, "/var/tmp/node");
-    await machine.ok("install -D /var/tmp/node /var/tmp/bin/node");
+    await machine.ok("install -D /var/tmp/node /var/tmp/bin/node && apt-get install -y libatomic1");
     before = { packages: await packagesOf(machine), state: await machine.ok(SNAPSHOT) };
     installer = await upload(machine, current, "install.sh");
     for (const words of [`up --dry-run -f ${DEMO}`, "server --help", "version --client"])

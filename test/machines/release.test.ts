@@ -53,7 +53,7 @@ it("is the same when it is built in another folder", async () => {
 it("has programs and images for arm64 that start under emulation", async () => {
   const cache = join(ROOT, ".tools/busybox/arm64");
   const debian = openDebianArchive(cache, () => undefined, "arm64");
-  const libraries = ["libc6", "libgcc-s1", "libseccomp2", "libstdc++6"];
+  const libraries = ["libatomic1", "libc6", "libgcc-s1", "libseccomp2", "libstdc++6"];
   const files = debian.files(libraries);
   debian.fetch(libraries, files);
   for (const file of files.values()) await sh(`dpkg-deb -x '${cache}/debs/${file}' arm`);

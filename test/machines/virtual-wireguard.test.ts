@@ -39,7 +39,7 @@ beforeAll(async () => {
   await vm.put(outfile, "harness.mjs");
   await vm.put(process.execPath, "node");
   await vm.ok("chmod +x node && apt-get update", SLOW);
-  await vm.ok("apt-get install -y --no-install-recommends nftables tcpdump wireguard-tools", SLOW);
+  await vm.ok("apt-get install -y --no-install-recommends libatomic1 nftables tcpdump wireguard-tools", SLOW);
   await vm.ok("apparmor_parser --replace", { ...SLOW, input: PROFILE });
 }, 1_800_000);
 

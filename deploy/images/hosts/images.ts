@@ -60,7 +60,7 @@ export const INSTALLERS = [
 
 const base: DebianLayer = {
   from: "debian",
-  packages: ["busybox-static", "libc6", "libgcc-s1", "libstdc++6", "zlib1g"],
+  packages: ["busybox-static", "libatomic1", "libc6", "libgcc-s1", "libstdc++6", "zlib1g"],
   without: INSTALLERS,
   // Drop the unused gconv (character set conversion) and Perl modules.
   drop: ["usr/lib/*/gconv/*", "usr/lib/*/perl/*"],

@@ -1,5 +1,5 @@
 # The machine of a local cluster with the driver docker. `tri up` builds it; see services/cli/src/lab/docker/image.ts.
-# BASE is Debian 12 or newer with Node 24.
+# BASE is Debian 12 or newer with Node 26.
 ARG BASE
 FROM ${BASE}
 ARG PACKAGES

@@ -1,7 +1,7 @@
 #!/usr/bin/env -S node --
 // Runs the command line of the npm package. Without `--`, Node reads our option --env-file too.
-if (Number.parseInt(process.versions.node, 10) < 24) {
-  process.stderr.write(`tri needs Node 24 or newer, and this is ${process.version}\n`);
+if (Number.parseInt(process.versions.node, 10) < 26) {
+  process.stderr.write(`tri needs Node 26 or newer, and this is ${process.version}\n`);
   process.exit(1);
 }
 process.env.TRIREME_ROOT = import.meta.dirname;

@@ -21,7 +21,7 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { type Prng, createPrng } from "@trireme/base";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { fieldsWithin, objectShape } from "./apply/field-set.ts";
 import { type FieldTree, childOf, elementsOf } from "./apply/field-tree.ts";
@@ -102,8 +102,8 @@ function expectSame(actual: unknown, expected: unknown, invariant: string): void
 const seeds = fc.integer({ min: 0, max: 2 ** 31 });
 
 describe("random objects", () => {
-  it.each(RESOURCES.map((resource) => [resource.kind, resource] as const))("%s", (_, resource) => {
-    fc.assert(
+  it.each(RESOURCES.map((resource) => [resource.kind, resource] as const))("%s", async (_, resource) => {
+    await fc.assert(
       fc.property(seeds, (seed) => {
         const object = objectOf(resource, createPrng(seed));
         expectSame(decodeStrict(resource, structuredClone(object)).object, object, "decoding is idempotent");
@@ -126,7 +126,7 @@ function isWithin(part: FieldTree, whole: FieldTree): void {
 describe("random applies", () => {
   it.each([PODS, DEPLOYMENTS, SERVICES, NODES, ENDPOINTSLICES].map((r) => [r.kind, r as Resource] as const))(
     "of %s are merged, idempotent and reversible",
-    (_, resource) => {
+    async (_, resource) => {
       const shape = objectShape(resource.schema);
       const apply = (live: KubeObject | undefined, applied: KubeObject, manager: string): KubeObject =>
         serverSideApply({ resource, live, applied, manager, force: true, now });
@@ -134,7 +134,7 @@ describe("random applies", () => {
         const { name, namespace = "ns", labels } = object.metadata;
         return { ...object, metadata: { name, namespace, ...(labels ? { labels } : {}) } };
       };
-      fc.assert(
+      await fc.assert(
         fc.property(seeds, (seed) => {
           const prng = createPrng(seed);
           const one = bare(objectOf(resource, prng));
@@ -161,8 +161,8 @@ describe("random applies", () => {
 });
 
 describe("random strategic merges", () => {
-  it("are idempotent, and an object merged into nothing is unchanged", () => {
-    fc.assert(
+  it("are idempotent, and an object merged into nothing is unchanged", async () => {
+    await fc.assert(
       fc.property(seeds, (seed) => {
         const prng = createPrng(seed);
         const one = objectOf(PODS, prng);

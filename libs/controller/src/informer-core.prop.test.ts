@@ -1,6 +1,6 @@
 import { type StreamMessage, StreamPublisher, streamCodec } from "@trireme/bus";
 import type { ApiObject, WatchEvent } from "@trireme/client";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { InformerCore, type InformerOutput } from "./informer-core.ts";
 import type { Change } from "./informer-types.ts";
@@ -287,10 +287,10 @@ function versions(objects: Iterable<ApiObject>): string[] {
 }
 
 describe("InformerCore", () => {
-  it("never claims a revision beyond its cache, and equals the server once faults end", () => {
+  it("never claims a revision beyond its cache, and equals the server once faults end", async () => {
     let streamed = 0;
     let fetched = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 150, size: "max" }), (steps) => {
         const model = new Model();
         for (const { run } of steps) {

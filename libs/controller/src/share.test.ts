@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { shareEqualParts } from "./share.ts";
 
@@ -8,14 +8,14 @@ it("shares the equal parts of two replicas", () => {
   expect(b!.spec.containers).toBe(a!.spec.containers);
 });
 
-it("changes the JSON of neither value", () => {
+it("changes the JSON of neither value", async () => {
   const value = fc.anything({
     key: fc.constantFrom("a", "b", "0", "__proto__"),
     values: [fc.constantFrom(1, "1", null)],
     maxKeys: 2,
   });
   const text = value.map((one) => JSON.stringify(one));
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (a, b) => {
       const fresh = JSON.parse(a) as unknown;
       const like = JSON.parse(b) as unknown;

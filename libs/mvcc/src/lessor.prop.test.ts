@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Lessor, MAX_EXPIRIES_PER_SECOND } from "./lessor.ts";
 import { MvccStore } from "./store.ts";
@@ -133,10 +133,10 @@ class Cluster {
 }
 
 describe("Lessor", () => {
-  it("T1: no lease expires early under any leader, and all expire eventually (B18, B19)", () => {
+  it("T1: no lease expires early under any leader, and all expire eventually (B18, B19)", async () => {
     let expiries = 0;
     let checkpoints = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 80, size: "max" }), (steps) => {
         const cluster = new Cluster();
         for (const each of steps) cluster.run(each);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { inRange } from "./bytes.ts";
 import { SnapshotReader, takeSnapshot } from "./snapshot.ts";
@@ -187,9 +187,9 @@ function checkHistory(store: MvccStore, restored: MvccStore, states: readonly St
 }
 
 describe("MvccStore against the model", () => {
-  it("results, reads, watches and snapshots match at every readable revision", () => {
+  it("results, reads, watches and snapshots match at every readable revision", async () => {
     let compactions = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(command, fc.nat(3)), HISTORY),
         key,
@@ -237,8 +237,8 @@ describe("MvccStore against the model", () => {
     expect(compactions, "the runs must include compactions").toBeGreaterThan(60);
   });
 
-  it("snapshots do not depend on what was trimmed, and trimming keeps everything in a snapshot", () => {
-    fc.assert(
+  it("snapshots do not depend on what was trimmed, and trimming keeps everything in a snapshot", async () => {
+    await fc.assert(
       fc.property(fc.array(command, HISTORY), fc.array(write, HISTORY), (commands, after) => {
         const one = withLeases();
         const two = withLeases();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { applyConfChange, isJoint, membersOf } from "./conf-change.ts";
 import { decodeConfChange, encodeConfChange } from "./conf-change-codec.ts";
@@ -24,16 +24,16 @@ function quorums(conf: ConfState): Set<NodeId>[] {
 }
 
 describe("configuration changes", () => {
-  it("round-trip through the codec", () => {
-    fc.assert(
+  it("round-trip through the codec", async () => {
+    await fc.assert(
       fc.property(change, (value) => {
         expect(decodeConfChange(encodeConfChange(value))).toEqual(value);
       }),
     );
   });
 
-  it("never lead to two configurations with disjoint quorums", () => {
-    fc.assert(
+  it("never lead to two configurations with disjoint quorums", async () => {
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 6 }), (changes) => {
         let conf = START;
         for (const next of changes) {

@@ -10,7 +10,7 @@ import {
   labelSelectorMatches,
 } from "@trireme/api";
 import { type Prng, createPrng } from "@trireme/base";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type ClusterEvent,
@@ -253,8 +253,8 @@ function check(world: World, pod: Pod, result: ScheduleResult): void {
   );
 }
 
-it("decides as a computation from scratch does, and requeues every pod that a change makes schedulable", () => {
-  fc.assert(
+it("decides as a computation from scratch does, and requeues every pod that a change makes schedulable", async () => {
+  await fc.assert(
     fc.property(fc.noShrink(fc.nat()), (seed) => {
       const world = new World(seed);
       const pending = [world.pod("first"), world.pod("second")];

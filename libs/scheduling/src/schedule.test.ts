@@ -1,6 +1,6 @@
 import type { Node, Pod } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ClusterState, schedule } from "./index.ts";
 
@@ -203,12 +203,12 @@ describe("schedule", () => {
 });
 
 describe("ClusterState", () => {
-  it("never exceeds allocatable resources and keeps exact sums through any sequence of changes", () => {
+  it("never exceeds allocatable resources and keeps exact sums through any sequence of changes", async () => {
     const step = fc.record({
       pod: fc.integer({ min: 0, max: 9 }),
       what: fc.constantFrom("place", "remove", "forget", "confirm"),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
         const state = cluster(node("n1", {}, { cpu: "300m" }), node("n2", {}, { cpu: "300m" }));
         const where = new Map<string, string>();

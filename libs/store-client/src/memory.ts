@@ -88,7 +88,6 @@ export function createMemoryStore(store = new mvcc.MvccStore()): StoreClient {
 }
 
 class MemoryWatch implements Watch {
-  private readonly store: mvcc.MvccStore;
   private readonly handlers: WatchHandlers;
   private readonly progressNotify: boolean;
   private readonly onClose: () => void;
@@ -104,7 +103,6 @@ class MemoryWatch implements Watch {
     handlers: WatchHandlers,
     onClose: () => void,
   ) {
-    this.store = store;
     this.handlers = handlers;
     this.progressNotify = request.progressNotify ?? false;
     this.onClose = onClose;

@@ -6,7 +6,7 @@
  * goal and stop writing. Time now passes only by `requeueAfterMs`, so a missing requeue fails the test, too.
  */
 import { type KubeObject, type Pod, type PodTemplateSpec, formatTime, isPodTerminal } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isActive, isReady } from "../src/shared/ownership.ts";
 
 /** Histories per property. Campaigns raise it with TRIREME_RUNS. */
@@ -156,11 +156,11 @@ const steps = fc.record({
 });
 
 /** Checks a model with generated settings. Unless `isCold`, a history starts from the converged state. */
-export function checkHistories<S>(
+export async function checkHistories<S>(
   settings: fc.Arbitrary<S>,
   modelOf: (world: World, settings: S) => Model,
   { isCold = false } = {},
-): void {
+): Promise<void> {
   const histories = fc.noBias(fc.array(steps, { maxLength: MAX_STEPS, size: "max" }));
   const property = fc.property(settings, histories, (chosen, history) => {
     const world = new World();
@@ -180,7 +180,7 @@ export function checkHistories<S>(
     model.heal?.();
     converge(world, model);
   });
-  fc.assert(property, { numRuns: RUNS });
+  await fc.assert(property, { numRuns: RUNS });
 }
 
 function advance(world: World, model: Model, pod: Pod): void {

@@ -1,6 +1,6 @@
 /** Generated node lists for property tests. For tests only. */
 import type { Node } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const nodes = fc.tuple(fc.nat(3), fc.nat(1), fc.constantFrom("True", "Unknown")).map(([id, subnet, status]): Node => ({
   metadata: { name: `n${id}` },

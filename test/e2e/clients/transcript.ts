@@ -116,27 +116,25 @@ async function runSession(steps: readonly Step[], session: Session): Promise<Map
 function normalised(text: string, { names, keepsSpaces }: Session): string {
   let out = text;
   for (const [name, called] of names) out = out.replaceAll(name, called);
-  return (
-    out
-      // This has to be first, since the digits may look like a generated name.
-      .replaceAll(/\/tmp\/(?:LIVE|MERGED|kubectl-edit)-\d+/g, (match) => match.replace(/\d+$/, "N"))
-      // The key order of a patched object depends on whether a controller or kubectl wrote it last.
-      .replaceAll(/(?<=patch: Invalid value: )\{.*?\.\.\.(?=: )/g, "OBJECT")
-      .replaceAll(/\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b/g, "UID")
-      .replaceAll(/\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z| [+-]\d{4})/g, "TIME")
-      .replaceAll(/\b[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d [+-]\d{4}/g, "TIME")
-      .replaceAll(/\b(?:\d{1,3}\.){3}\d{1,3}\b/g, "IP")
-      .replaceAll(/(?<=:)3\d{4}(?=\/)/g, "PORT")
-      .replaceAll(/(?<=[rR]esource ?[vV]ersion"?: +)"?\d+"?/g, "VERSION")
-      .replaceAll(/-[bcdf-hj-np-tv-z2-9]{8,10}(?=-[bcdf-hj-np-tv-z2-9]{5}\b)/g, "-HASH")
-      .replaceAll(/(?<=[-=])[bcdf-hj-np-tv-z2-9]{7,10}\b/g, "HASH")
-      .replaceAll(/(?<=[-/])(?=[a-z0-9]*\d|[^aeiou\d]{5}\b)[bcdf-hj-np-tv-z2-9]{5}\b/g, "RAND")
-      .replaceAll(/\b(?:\d+m)?\d{1,3}s(?=\s|$|\))/gm, "AGE")
-      // Match whole-minute ages such as `5m`, but not CPU quantities, which look the same.
-      .replaceAll(/(?<!cpu: *|\d)\b\d{1,3}m(?=\s|$|\))/gm, "AGE")
-      .replaceAll(/ +$/gm, "")
-      .replaceAll(/(?<=\S) {2,}/g, keepsSpaces === true ? "$&" : "  ")
-  );
+  return out
+    // This has to be first, since the digits may look like a generated name.
+    .replaceAll(/\/tmp\/(?:LIVE|MERGED|kubectl-edit)-\d+/g, (match) => match.replace(/\d+$/, "N"))
+    // The key order of a patched object depends on whether a controller or kubectl wrote it last.
+    .replaceAll(/(?<=patch: Invalid value: )\{.*?\.\.\.(?=: )/g, "OBJECT")
+    .replaceAll(/\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b/g, "UID")
+    .replaceAll(/\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z| [+-]\d{4})/g, "TIME")
+    .replaceAll(/\b[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d [+-]\d{4}/g, "TIME")
+    .replaceAll(/\b(?:\d{1,3}\.){3}\d{1,3}\b/g, "IP")
+    .replaceAll(/(?<=:)3\d{4}(?=\/)/g, "PORT")
+    .replaceAll(/(?<=[rR]esource ?[vV]ersion"?: +)"?\d+"?/g, "VERSION")
+    .replaceAll(/-[bcdf-hj-np-tv-z2-9]{8,10}(?=-[bcdf-hj-np-tv-z2-9]{5}\b)/g, "-HASH")
+    .replaceAll(/(?<=[-=])[bcdf-hj-np-tv-z2-9]{7,10}\b/g, "HASH")
+    .replaceAll(/(?<=[-/])(?=[a-z0-9]*\d|[^aeiou\d]{5}\b)[bcdf-hj-np-tv-z2-9]{5}\b/g, "RAND")
+    .replaceAll(/\b(?:\d+m)?\d{1,3}s(?=\s|$|\))/gm, "AGE")
+    // Match whole-minute ages such as `5m`, but not CPU quantities, which look the same.
+    .replaceAll(/(?<!cpu: *|\d)\b\d{1,3}m(?=\s|$|\))/gm, "AGE")
+    .replaceAll(/ +$/gm, "")
+    .replaceAll(/(?<=\S) {2,}/g, keepsSpaces === true ? "$&" : "  ");
 }
 
 function expectedOf({ printed }: Step, release: string): string[] {

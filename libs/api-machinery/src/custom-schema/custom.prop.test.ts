@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { compileSchema } from "./compile.ts";
 import { applySchemaDefaults } from "./defaults.ts";
@@ -46,8 +46,8 @@ const { node: values } = fc.letrec((tie) => ({
   ),
 }));
 
-it("pruning and defaults are idempotent, keep their input, and unchanged objects are valid", () => {
-  fc.assert(
+it("pruning and defaults are idempotent, keep their input, and unchanged objects are valid", async () => {
+  await fc.assert(
     fc.property(schemas, values, (spec, value) => {
       const { schema } = compileSchema({ type: "object", properties: { spec } }, "schema");
       const object = { apiVersion: "example.com/v1", kind: "X", metadata: { name: "x" }, spec: value };

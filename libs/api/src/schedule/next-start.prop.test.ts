@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { type CalendarSchedule, parseCronSchedule } from "./cron.ts";
 import { nextStart, passedStarts } from "./next-start.ts";
@@ -84,8 +84,8 @@ const times = fc
   )
   .map(([day, minutes, ms]) => Date.parse(`${day}T00:00:00Z`) + minutes * MINUTE_MS + ms);
 
-it("starts exactly when the local time matches the schedule", () => {
-  fc.assert(
+it("starts exactly when the local time matches the schedule", async () => {
+  await fc.assert(
     fc.property(schedules, zones, times, (schedule, zone, after) => {
       const offsetAt = timeZoneOffsets(zone)!;
       const found = nextStart(schedule, offsetAt, after);
@@ -103,8 +103,8 @@ it("starts exactly when the local time matches the schedule", () => {
   );
 });
 
-it("finds the latest passed start", () => {
-  fc.assert(
+it("finds the latest passed start", async () => {
+  await fc.assert(
     fc.property(
       schedules,
       zones,

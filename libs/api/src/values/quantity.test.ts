@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Quantity, isQuantity, parseQuantity } from "./quantity.ts";
 
@@ -49,12 +49,12 @@ describe("parseQuantity", () => {
     expect(parseQuantity("1e-999999").toString()).toBe("1e-9");
   });
 
-  it("adds, subtracts and compares exactly, and parses its own output", () => {
+  it("adds, subtracts and compares exactly, and parses its own output", async () => {
     const decimal = fc.tuple(
       fc.integer({ min: -1e9, max: 1e9 }),
       fc.constantFrom("", "m", "k", "M", "Ki", "Mi", "Gi", "e3"),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(decimal, decimal, ([a, sa], [b, sb]) => {
         const x = parseQuantity(`${a}${sa}`);
         const y = parseQuantity(`${b}${sb}`);

@@ -1,9 +1,9 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { canonicalTime, formatMicroTime, formatTime, parseTime } from "./time.ts";
 
-it("formats and parses dates like the Date class", () => {
-  fc.assert(
+it("formats and parses dates like the Date class", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: -62_135_596_800, max: 253_402_300_799 }), (seconds) => {
       const text = new Date(seconds * 1000).toISOString().replace(".000Z", "Z");
       expect(formatTime(seconds * 1000)).toBe(text);

@@ -4,7 +4,7 @@
  */
 import { type Ingress, PROXY_PREFIX, type Service } from "@trireme/api";
 import { type IngressPlan, NGINX_PREFIX, planIngresses } from "@trireme/contracts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { ingressesOf } from "../convert/ingress.ts";
 import { restrictionProblems, withKeptRestrictions } from "./restrictions.ts";
@@ -67,8 +67,8 @@ function openedRequests(before: readonly Ingress[], after: readonly Ingress[]): 
   });
 }
 
-it("keeps the restrictions of every request in a rollback", () => {
-  fc.assert(
+it("keeps the restrictions of every request in a rollback", async () => {
+  await fc.assert(
     fc.property(ingresses, ingresses, (members, objects) => {
       const version = withKeptRestrictions({ name: "shop", objects, inactive: [] }, members);
       expect(openedRequests(members, ingressesOf(version.objects))).toEqual([]);
@@ -77,8 +77,8 @@ it("keeps the restrictions of every request in a rollback", () => {
   );
 });
 
-it("stops a release exactly if a request would lose a restriction", () => {
-  fc.assert(
+it("stops a release exactly if a request would lose a restriction", async () => {
+  await fc.assert(
     fc.property(ingresses, ingresses, (before, after) => {
       expect(restrictionProblems(before, after).length > 0).toBe(openedRequests(before, after).length > 0);
     }),

@@ -8,7 +8,7 @@ import {
   type Resource,
   SECRETS,
 } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { PatchOptions } from "../request/request.ts";
@@ -128,7 +128,7 @@ it("caches the same object on the writing server as other servers decode", async
   const time = fc.constantFrom("2026-01-01T00:00:00.123Z", "2026-01-01T02:00:00+02:00");
   const written = vi.spyOn(api.cache, "written");
   let count = 0;
-  const property = fc.asyncProperty(data, text, time, async (data, message, startTime) => {
+  const property = fc.property(data, text, time, async (data, message, startTime) => {
     const name = `p${count++}`;
     written.mockClear();
     await api.create(objectOf("apps/v1", "ControllerRevision", name, { revision: 1, data }));

@@ -41,6 +41,7 @@ export const PACKAGES = {
   iptables: "iptables",
   knotd: "knot",
   knsupdate: "knot-dnsutils",
+  "libatomic.so.1": "libatomic1",
   "libjemalloc.so.2": "libjemalloc2",
   mariadb: "mariadb-client-core",
   mariadbd: "mariadb-server-core",

@@ -103,32 +103,44 @@ describe("the script tri", () => {
     expect(existsSync(join(root, "node_modules/.tri-stamp"))).toBe(false);
   });
 
-  describe("with Node 24.30.2 in the lock file", () => {
-    const OWN = `.tools/node-24.30.2/node_modules/node-linux-${process.arch}/bin/node`;
+  describe("with Node 26.30.2 in the lock file", () => {
+    const OWN = `.tools/node-26.30.2/node_modules/node-linux-${process.arch}/bin/node`;
     const nodeOf = (version: string, origin: string): string =>
       `#!/bin/sh\nif [ "$1" = --version ]; then echo v${version}; else echo ${origin}; fi`;
 
     beforeEach(() => {
-      write(LOCK, lockText.replaceAll(/"24\.\d+\.\d+"/g, '"24.30.2"'));
-      write(OWN, nodeOf("24.30.2", "pinned"));
+      write(LOCK, lockText.replaceAll(/"26\.\d+\.\d+"/g, '"26.30.2"'));
+      write(OWN, nodeOf("26.30.2", "pinned"));
     });
 
     it.each([
-      ["24.4.9", "pinned"],
-      ["24.30.1", "pinned"],
-      ["25.31.0", "pinned"],
-      ["24.30.2", "installed"],
-      ["24.30.10", "installed"],
-      ["24.31.0", "installed"],
+      ["26.4.9", "pinned"],
+      ["26.30.1", "pinned"],
+      ["27.31.0", "pinned"],
+      ["26.30.2", "installed"],
+      ["26.30.10", "installed"],
+      ["26.31.0", "installed"],
     ])("and %s on PATH, runs the %s Node", (version, origin) => {
       write("bin/node", nodeOf(version, "installed"));
       expect(tri().stdout).toBe(`${origin}\n`);
     });
 
+    it.each([
+      ["0", { status: 0, stdout: "pinned\n" }],
+      ["1000", { status: 1, stderr: expect.stringContaining("apt-get install libatomic1") }],
+    ])("and no libatomic, user %s installs or names that library", (uid, outcome) => {
+      const lack = `[ -e "${root}/libatomic1" ] || { echo libatomic.so.1: cannot open >&2; exit 127; }`;
+      write(OWN, nodeOf("26.30.2", "pinned").replace("\n", `\n${lack}\n`));
+      write("bin/node", nodeOf("20.0.0", "installed"));
+      write("bin/id", `#!/bin/sh\necho ${uid}`);
+      write("bin/apt-get", `#!/bin/sh\nfor word; do :; done; touch "${root}/$word"`);
+      expect(tri()).toMatchObject(outcome);
+    });
+
     it("replaces the Node that npx got from an earlier pin", () => {
       write("bin/node", nodeOf("20.0.0", "installed"));
       write("node_modules/.tri-stamp", spawnSync("cksum", { input: "1", encoding: "utf8" }).stdout);
-      write("node_modules/.bin/node", nodeOf("24.30.1", "earlier"));
+      write("node_modules/.bin/node", nodeOf("26.30.1", "earlier"));
       tri();
       expect(spawnSync(join(root, "node_modules/.bin/node"), { encoding: "utf8" }).stdout).toBe("pinned\n");
     });

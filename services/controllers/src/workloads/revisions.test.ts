@@ -1,5 +1,5 @@
 import { type ControllerRevision, type DaemonSet, stringifyObject } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type RevisionAction, decideRevisions, revisionData, revisionName, templateOf } from "./revisions.ts";
 
@@ -65,9 +65,9 @@ describe("the template history", () => {
   });
 });
 
-it("keeps revisions in use, and has the current template last after any history of updates", () => {
+it("keeps revisions in use, and has the current template last after any history of updates", async () => {
   const images = fc.array(fc.constantFrom("a", "b", "c", "d"));
-  fc.assert(
+  await fc.assert(
     fc.property(images, images, fc.nat(3), (updates, running, limit) => {
       const used = new Set(running.map(name));
       const stored = new Map<string, ControllerRevision>();

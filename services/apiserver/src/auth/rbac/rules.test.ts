@@ -1,6 +1,6 @@
 import type { PolicyRule } from "@trireme/api";
 import { inLinearTime } from "@trireme/fixtures";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { describeRules, uncovered } from "./cover.ts";
 import { ruleAllows, ruleAllowsPath } from "./rules.ts";
@@ -80,7 +80,7 @@ describe("coverage of permissions", () => {
     expect(inLinearTime(() => uncovered([stars], [{ verbs: ["get"], nonResourceURLs: ["/a"] }]))).toHaveLength(1);
   });
 
-  it("never includes a request that the held rules do not allow", () => {
+  it("never includes a request that the held rules do not allow", async () => {
     const word = fc.constantFrom("a", "b", "*");
     const resource = fc.constantFrom("a", "b", "a/s", "b/s", "*/s", "*");
     const names = fc.option(fc.uniqueArray(fc.constantFrom("x", "y"), { minLength: 1 }), { nil: undefined });
@@ -97,7 +97,7 @@ describe("coverage of permissions", () => {
       subresource: fc.constantFrom(undefined, "s", "t"),
       name: fc.constantFrom(undefined, "x", "y", "z"),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyRule), anyRule, request, (held, given, attributes) => {
         if (uncovered(held, [given]).length > 0 || !ruleAllows(given, attributes)) return;
         expect(held.some((one) => ruleAllows(one, attributes))).toBe(true);

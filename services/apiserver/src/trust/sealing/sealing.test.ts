@@ -11,7 +11,7 @@ import { type KubeObject, SECRETS, type Resource } from "@trireme/api";
 import { createSealingKey, parseSealingRing, renderSealingRing, sealingKeyId, writePrivateFile } from "@trireme/pki";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, startPipeline } from "../../../testing/fixture.ts";
 import { SEALING_OVERHEAD, sealValue, sealingKeyOf, wrapDataKey } from "./envelope.ts";
@@ -32,10 +32,10 @@ const secretNamed = (name: string, value: string): KubeObject =>
   ({ apiVersion: "v1", kind: "Secret", metadata: { name }, stringData: { value } }) as KubeObject;
 
 describe("an encrypted value", () => {
-  it("is decrypted only under its own store key", () => {
+  it("is decrypted only under its own store key", async () => {
     const sealer = new Sealer({ keys: [key()] });
     const id = sealer.keys.keys[0]!.id;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), fc.string(), fc.string(), (body, path, other) => {
         const value = Buffer.concat([Buffer.from([1, 0]), body]);
         const sealed = sealer.seal(path, value, id)!;
@@ -137,9 +137,9 @@ describe("a rotation plan", () => {
     expect(decideRotation({ writeKey, rings: rings.map((ring) => ring.map(named)) })).toEqual(plan);
   });
 
-  it("never removes the key that it activates, and converges", () => {
+  it("never removes the key that it activates, and converges", async () => {
     const ring = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d"), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(ring, { minLength: 1, maxLength: 4 }), fc.nat(), (ids, pick) => {
         const writeKey = ids[0]![pick % ids[0]!.length]!;
         const plan = decideRotation({ writeKey, rings: ids.map((one) => one.map(named)) });

@@ -14,7 +14,7 @@ import { buffer } from "node:stream/consumers";
 import { bech32 } from "@scure/base";
 import { TriremeError, sleep } from "@trireme/base";
 import { createCa } from "@trireme/pki";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { pack } from "tar-stream";
 import { afterAll, describe, expect, it, vi } from "vitest";
 import { type ArchiveFile, type Manifest, PART_BYTES, backupFiles, packFiles, unpackFiles } from "./archive.ts";
@@ -73,7 +73,7 @@ describe("encryption", () => {
 
   it("decrypts to the original, for any split of both", async () => {
     await fc.assert(
-      fc.asyncProperty(sizes, fc.array(fc.nat()), fc.array(fc.nat()), async (size, cuts, others) => {
+      fc.property(sizes, fc.array(fc.nat()), fc.array(fc.nat()), async (size, cuts, others) => {
         const content = randomBytes(size);
         expect((await opened(await sealed(content, cuts), others)).equals(content)).toBe(true);
       }),
@@ -96,7 +96,7 @@ describe("encryption", () => {
       await expect(unpacked(file.subarray(0, length)), `length ${length}`).rejects.toThrow("truncated");
     }
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: HEAD, max: file.length - 1 }), async (length) => {
+      fc.property(fc.integer({ min: HEAD, max: file.length - 1 }), async (length) => {
         await expect(unpacked(file.subarray(0, length))).rejects.toThrow("truncated");
       }),
       { numRuns: 30 },
@@ -118,7 +118,7 @@ describe("encryption", () => {
       `damaged: authentication failed after ${CHUNK_BYTES} bytes`,
     );
     await fc.assert(
-      fc.asyncProperty(fc.oneof(fc.nat(HEAD), fc.nat(file.length - 1)), fc.nat(254), async (at, by) => {
+      fc.property(fc.oneof(fc.nat(HEAD), fc.nat(file.length - 1)), fc.nat(254), async (at, by) => {
         const bent = Buffer.from(file);
         bent[at]! ^= by + 1;
         await expect(unpacked(bent)).rejects.toThrow(/damaged|not a backup/);
@@ -161,8 +161,8 @@ describe("recovery key", () => {
     expect(parseSecret(`# created: today\n age secret key 1 ${digits}\n`).public).toEqual(pub);
   });
 
-  it("has one text for each secret", () => {
-    fc.assert(
+  it("has one text for each secret", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), (raw) => {
         const typed = bech32.encodeFromBytes("age-secret-key-", raw).toUpperCase();
         const { key, identity } = parseSecret(typed);
@@ -194,7 +194,7 @@ describe("archive", () => {
     const name = fc.stringMatching(/^shared\/[a-z0-9][a-z0-9.-]{0,10}$/);
     const files = fc.array(fc.record({ name, content: fc.uint8Array().map((bytes) => Buffer.from(bytes)) }));
     await fc.assert(
-      fc.asyncProperty(files, fc.array(fc.nat()), async (original, cuts) => {
+      fc.property(files, fc.array(fc.nat()), async (original, cuts) => {
         const tar = await buffer(packFiles(Readable.from(original)));
         expect(await Readable.from(unpackFiles(pieces(tar, cuts))).toArray()).toEqual(original);
       }),

@@ -18,6 +18,7 @@ const RPM_PACKAGES: Readonly<Record<string, string>> = {
   conntrack: "conntrack-tools",
   iproute2: "iproute",
   iptables: "iptables-nft",
+  libatomic1: "libatomic",
   libjemalloc2: "jemalloc",
   mount: "util-linux",
   "openssh-client": "openssh-clients",

@@ -1,5 +1,5 @@
 import type { OwnerReference, Pod } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Model,

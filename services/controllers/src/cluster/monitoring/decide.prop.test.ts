@@ -1,10 +1,10 @@
 import { type EndpointSlice, internalIpv4 } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { nodeHistories } from "../../../testing/node-harness.ts";
 import { COMPONENTS, serviceOf, sliceOf } from "./decide.ts";
 
-it("lists all nodes, even unready ones, and converges in one write regardless of node order", () => {
+it("lists all nodes, even unready ones, and converges in one write regardless of node order", async () => {
   const component = COMPONENTS.find(({ on }) => on === "nodes")!;
   const property = fc.property(nodeHistories, (history) => {
     let slice: EndpointSlice | undefined;
@@ -15,5 +15,5 @@ it("lists all nodes, even unready ones, and converges in one write regardless of
       expect(sliceOf(component, serviceOf(component), undefined, nodes.toReversed(), slice)).toBeUndefined();
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

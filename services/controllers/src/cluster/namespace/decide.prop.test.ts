@@ -1,11 +1,11 @@
 import { type NamespaceCondition, PODS, type Resource } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { conditionsOf } from "./decide.ts";
 
 const pods = fc.subarray(["a", "b"]).map((finalizers) => ({ metadata: { name: "p", finalizers } }));
 
-it("never hides remaining content, and rewrites no condition while the content is unchanged", () => {
+it("never hides remaining content, and rewrites no condition while the content is unchanged", async () => {
   const property = fc.property(fc.array(fc.array(pods, { maxLength: 3 })), (history) => {
     const resource = PODS as Resource;
     let conditions: NamespaceCondition[] = [];
@@ -19,5 +19,5 @@ it("never hides remaining content, and rewrites no condition while the content i
       expect(conditionsOf([{ resource, objects: objects.toReversed() }], conditions, 60_000)).toEqual(conditions);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -1,5 +1,5 @@
 import type { Node, Pod } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Model,

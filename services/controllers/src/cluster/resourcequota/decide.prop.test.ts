@@ -1,11 +1,11 @@
 import { PODS, type Resource, type ResourceQuota } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { countUsage } from "./decide.ts";
 
 const pods = fc.record({ cpu: fc.nat(8), phase: fc.constantFrom("Pending", "Running", "Succeeded", "Failed") });
 
-it("charges exactly the unfinished pods, regardless of the previous status", () => {
+it("charges exactly the unfinished pods, regardless of the previous status", async () => {
   const property = fc.property(fc.array(fc.array(pods), { maxLength: 4 }), (history) => {
     const quota: ResourceQuota = { metadata: { name: "q" }, spec: { hard: { pods: "5", cpu: "5" } } };
     for (const present of history) {
@@ -23,5 +23,5 @@ it("charges exactly the unfinished pods, regardless of the previous status", () 
       expect(countUsage(quota, [[PODS as Resource, objects.toReversed()]], 0)).toEqual(quota.status);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -1,12 +1,12 @@
 import { ACME_ISSUED, type Secret } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { dueAt } from "./decide.ts";
 
 const hostLists = fc.subarray(["a.example", "b.example", "c.example"], { minLength: 1 });
 const secretOf = (annotations: Record<string, string>): Secret => ({ metadata: { name: "s", annotations } });
 
-it("never replaces a user's Secret, renews before expiry, and does not reorder a new certificate", () => {
+it("never replaces a user's Secret, renews before expiry, and does not reorder a new certificate", async () => {
   const property = fc.property(
     hostLists,
     hostLists,
@@ -25,5 +25,5 @@ it("never replaces a user's Secret, renews before expiry, and does not reorder a
       );
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

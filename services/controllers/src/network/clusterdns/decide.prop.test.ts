@@ -1,10 +1,10 @@
 import { type EndpointSlice, internalIpv4, isNodeReady } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { nodeHistories } from "../../../testing/node-harness.ts";
 import { dnsService, dnsSlice } from "./decide.ts";
 
-it("routes to exactly the Ready nodes, and converges in one write regardless of node order", () => {
+it("routes to exactly the Ready nodes, and converges in one write regardless of node order", async () => {
   const service = dnsService("10.96.0.0/16");
   const property = fc.property(nodeHistories, (history) => {
     let slice: EndpointSlice | undefined;
@@ -17,5 +17,5 @@ it("routes to exactly the Ready nodes, and converges in one write regardless of 
       expect(dnsSlice(service, nodes.toReversed(), slice)).toBeUndefined();
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

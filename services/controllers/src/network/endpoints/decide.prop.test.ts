@@ -1,11 +1,11 @@
 import type { Endpoints } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { decideEndpoints } from "./decide.ts";
 
 const service = { metadata: { name: "web" }, spec: {} };
 
-it("publishes exactly the ready addresses, and converges in one write regardless of endpoint order", () => {
+it("publishes exactly the ready addresses, and converges in one write regardless of endpoint order", async () => {
   const property = fc.property(fc.array(fc.array(fc.boolean(), { maxLength: 4 })), (history) => {
     const ports = [{ port: 80 }];
     let present: Endpoints | undefined;
@@ -17,5 +17,5 @@ it("publishes exactly the ready addresses, and converges in one write regardless
       expect(decideEndpoints(service, [{ ports, endpoints: endpoints.toReversed() }], present)).toBeUndefined();
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

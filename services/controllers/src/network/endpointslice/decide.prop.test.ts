@@ -1,5 +1,5 @@
 import type { EndpointSlice } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { MAX_ENDPOINTS_PER_SLICE, decideEndpointSlices, serviceOwner } from "./decide.ts";
 
@@ -16,7 +16,7 @@ const targets = (groups: Pick<EndpointSlice, "ports" | "endpoints">[]): string[]
     .flatMap(({ ports, endpoints }) => endpoints!.map(({ addresses }) => `${addresses[0]}:${ports![0]!.port}`))
     .toSorted();
 
-it("never drops a desired endpoint or overfills a slice, and converges after partial writes", () => {
+it("never drops a desired endpoint or overfills a slice, and converges after partial writes", async () => {
   const property = fc.property(fc.array(steps, { minLength: 1, maxLength: 4 }), (history) => {
     const slices = new Map<string, EndpointSlice>();
     for (const [index, { desired, writes }] of history.entries()) {
@@ -39,5 +39,5 @@ it("never drops a desired endpoint or overfills a slice, and converges after par
       if (isLast) expect([targets([...slices.values()]), decide()]).toEqual([targets(groups), []]);
     }
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });

@@ -1,10 +1,10 @@
 import { type EndpointSlice, internalIpv4, isNodeReady } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { nodeHistories } from "../../../testing/node-harness.ts";
 import { ingressService, ingressSlice } from "./decide.ts";
 
-it("routes to exactly the Ready nodes, and converges in one write regardless of node order", () => {
+it("routes to exactly the Ready nodes, and converges in one write regardless of node order", async () => {
   const service = ingressService("nodes");
   const property = fc.property(nodeHistories, (history) => {
     let slice: EndpointSlice | undefined;
@@ -17,5 +17,5 @@ it("routes to exactly the Ready nodes, and converges in one write regardless of 
       expect(ingressSlice(service, nodes.toReversed(), slice)).toBeUndefined();
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -8,7 +8,7 @@ import {
   type VolumeData,
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { updatedClaim, withRequest } from "../../../testing/claims.ts";
 import { affinityTo, movedTo } from "../epoch/raise.ts";
@@ -303,9 +303,9 @@ describe("a replacement", () => {
     expect(world.pods).toHaveLength(1);
   });
 
-  it("does not mix with another one, in any order of the steps", () => {
+  it("does not mix with another one, in any order of the steps", async () => {
     const step = fc.tuple(fc.constantFrom("a", "b"), fc.boolean());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const world = new World().request(MOVE).request({ id: "other" }, "b");
         for (const [name, isAgent] of steps) {

@@ -1,5 +1,5 @@
 import type { PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { type Model, checkHistories, withOne } from "../../../testing/history-harness.ts";
 import type { ClaimAction } from "./claim-decision.ts";
@@ -62,6 +62,8 @@ function modelOf(sizes: readonly number[]): Model {
   };
 }
 
-it("never gives a volume to a second claim, and binds every claim that fits a free volume", () => {
-  checkHistories(fc.array(fc.constantFrom(1, 2, 3), { minLength: 1, maxLength: 4 }), (_, sizes) => modelOf(sizes));
+it("never gives a volume to a second claim, and binds every claim that fits a free volume", async () => {
+  await checkHistories(fc.array(fc.constantFrom(1, 2, 3), { minLength: 1, maxLength: 4 }), (_, sizes) =>
+    modelOf(sizes),
+  );
 });

@@ -14,7 +14,7 @@ import {
   type ProjectStatus,
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { updatedClaim, withRequest } from "../../../testing/claims.ts";
 import { affinityTo } from "../epoch/raise.ts";
@@ -174,11 +174,11 @@ it.each([
   expect([world.run().outcome, world.usable]).toEqual([outcome, [data, data]]);
 });
 
-it("never offers old and restored volumes together, in any order of the steps and with any fault", () => {
+it("never offers old and restored volumes together, in any order of the steps and with any fault", async () => {
   const act = fc.constantFrom("coordinate", "bind", "work", "coordinate", "bind", "work");
   const steps = fc.array(fc.tuple(act, fc.constantFrom(...NAMES)), { minLength: 250, maxLength: 250 });
   const fault = fc.constantFrom("", "uploads Preparing", "db Confirming", "uploads Switching");
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fault, fc.nat(400), (order, fails, lossAt) => {
       const world = Object.assign(new World().request(), { fault: fails });
       for (const [index, [action, name]] of order.entries()) {

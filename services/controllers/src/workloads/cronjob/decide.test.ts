@@ -1,5 +1,5 @@
 import { type CronJob, type CronJobSpec, type CronJobStatus, type Job, formatTime, manualRun } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decideCronJob, withStarted } from "./decide.ts";
 
@@ -219,8 +219,8 @@ describe("over time", () => {
   const hasEnded = (one: Job): boolean => (one.status?.conditions ?? []).length > 0;
   const policies = fc.constantFrom("Allow", "Forbid", "Replace");
 
-  it("never starts twice, early, or concurrently with Forbid", () => {
-    fc.assert(
+  it("never starts twice, early, or concurrently with Forbid", async () => {
+    await fc.assert(
       fc.property(
         policies,
         fc.constantFrom("* * * * *", "*/3 * * * *", "2-8,40 10 * * *", "@every 90s"),
@@ -245,13 +245,13 @@ describe("over time", () => {
     );
   });
 
-  it("misses no start if it is requeued on time", () => {
+  it("misses no start if it is requeued on time", async () => {
     const cases: readonly [string, (minute: number) => boolean][] = [
       ["* * * * *", () => true],
       ["*/3 * * * *", (minute) => minute % 3 === 0],
       ["2-8,40 10,11 * * *", (minute) => minute === 40 || (minute >= 2 && minute <= 8)],
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...cases), fc.integer({ min: 0, max: 40 }), ([schedule, isStart], lateMs) => {
         const model: World = { cron: cronJob({ schedule }), jobs: [], started: [] };
         const end = at("12:00:00");

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { DEPENDS_ON, NAME_LABEL } from "@trireme/contracts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { decideGate } from "./decide.ts";
 
@@ -25,7 +25,7 @@ function podOf({ service, stage, isDeleted }: { service: string; stage: number; 
   };
 }
 
-it("holds a pod exactly until each dependency has a live replica in the required stage", () => {
+it("holds a pod exactly until each dependency has a live replica in the required stage", async () => {
   const property = fc.property(
     fc.uniqueArray(needs, { selector: ({ service }) => service, minLength: 1, maxLength: 2 }),
     fc.array(replicas),
@@ -40,5 +40,5 @@ it("holds a pod exactly until each dependency has a live replica in the required
       expect(decide([...present, ...unmet].map(podOf))).toBe("release");
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

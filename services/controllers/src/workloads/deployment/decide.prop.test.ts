@@ -1,5 +1,5 @@
 import { AUTO_ROLLBACK, type Deployment, type Pod, type ReplicaSet, formatTime, isPodTerminal } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   BROKEN,
@@ -145,6 +145,6 @@ class DeploymentModel implements Model {
   }
 }
 
-it("a Deployment and its ReplicaSets keep the strategy's limits, and converge or roll back", () => {
-  checkHistories(settings, (world, chosen) => new DeploymentModel(world, chosen));
+it("a Deployment and its ReplicaSets keep the strategy's limits, and converge or roll back", async () => {
+  await checkHistories(settings, (world, chosen) => new DeploymentModel(world, chosen));
 });

@@ -1,5 +1,5 @@
 import { type Pod, type PodDisruptionBudget, formatTime } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Generated,

@@ -1,5 +1,5 @@
 import type { HorizontalPodAutoscaler } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Generated,

@@ -1,6 +1,6 @@
 import { type Job, type JobSpec, type JobStatus, type Pod, isPodTerminal } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Generated,
@@ -150,6 +150,6 @@ class JobModel implements Model {
   }
 }
 
-it("a Job keeps its limits, finishes, and counts each pod exactly once", () => {
-  checkHistories(settings, (world, chosen) => new JobModel(world, chosen), { isCold: true });
+it("a Job keeps its limits, finishes, and counts each pod exactly once", async () => {
+  await checkHistories(settings, (world, chosen) => new JobModel(world, chosen), { isCold: true });
 });

@@ -7,7 +7,7 @@ import {
   type ReplicationController,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FakeCluster, type WriteResult } from "../../../testing/fake-api.ts";
 import { ReplicaSetController, ReplicationManager } from "./controller.ts";
@@ -133,7 +133,7 @@ describe("the ReplicaSet controller", () => {
       fc.record({ what: fc.constant("kill" as const), pick: fc.nat(20) }),
     );
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.integer({ min: 0, max: 12 }),
         fc.array(step, { maxLength: 25, size: "max" }),
         fc.array(fc.constantFrom(...results), { minLength: 1, maxLength: 30, size: "max" }),

@@ -1,5 +1,5 @@
 import { EXCLUDED_FROM_LOAD_BALANCERS, type Node } from "@trireme/api";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { type Round, candidatesOf, confirmationOf, newElection, nextElection } from "./election.ts";
 
@@ -91,10 +91,10 @@ it("has one holder even if only that holder receives the other's responses", () 
   ).toBe("b");
 });
 
-it("settles on one confirmed holder after any faults", () => {
+it("settles on one confirmed holder after any faults", async () => {
   const links = ALL.flatMap((from) => ALL.map((to) => from + to));
   const fault = fc.record({ lost: fc.subarray(links), frozen: fc.subarray(ALL), rounds: fc.nat(20) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fault, { maxLength: 6 }), (faults) => {
       const cluster = new Cluster();
       for (const { rounds, ...one } of faults) cluster.with(one).run(rounds);
