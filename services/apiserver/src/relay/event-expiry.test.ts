@@ -47,11 +47,30 @@ it("deletes Events one hour after their last write, whatever times they contain"
 });
 
 it.each([
+  [0, ["5", "4"]],
+  [1, []],
+])("deletes the oldest of 302 young Events if their namespace has %i pods", async (pods, expected) => {
+  const events = Array.from({ length: 302 }, (_, i) => ({
+    path: `blog/${i}`,
+    revision: i === 4 || i === 5 ? 6 - i : 10 + i,
+    object: { metadata: { namespace: "blog", name: String(i) } },
+  }));
+  const deleted: string[] = [];
+  const pipeline = { delete: async (_: unknown, { name }: { name: string }) => deleted.push(name) };
+  const of = (resource: Resource) => ({ range: () => (resource === EVENTS ? events : events.slice(0, pods)) });
+  const clock = new ManualClock();
+  new EventExpiry(pipeline as unknown as RequestPipeline, { of } as unknown as WatchCache, clock, silentLogger).start();
+  clock.advance(MINUTE);
+  await setImmediate();
+  expect(deleted).toEqual(expected);
+});
+
+it.each([
   { trait: "are terminating", metadata: { deletionTimestamp: "2026-11-22T10:00:00Z" }, fails: false, attempts: 0 },
-  { trait: "are many", metadata: {}, fails: false, attempts: 499 },
-  { trait: "cannot be deleted", metadata: {}, fails: true, attempts: 499 },
+  { trait: "are many", metadata: {}, fails: false, attempts: 999 },
+  { trait: "cannot be deleted", metadata: {}, fails: true, attempts: 999 },
 ])("deletes the Event of a namespace although those of another $trait", async ({ metadata, fails, attempts }) => {
-  const states = [...Array.from({ length: 600 }, () => "blog"), "shop"].map((namespace, i) => ({
+  const states = [...Array.from({ length: 1100 }, () => "blog"), "shop"].map((namespace, i) => ({
     path: `${namespace}/${i}`,
     revision: 1,
     object: { metadata: { namespace, name: String(i), ...(namespace === "blog" && metadata) } },
