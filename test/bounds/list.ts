@@ -1,6 +1,7 @@
 // Checks that large lists do not block other requests. Two clients list 20,000 objects from each member in turn, while
 // a probe measures each store's event loop delay.
 import { Metadata } from "@grpc/grpc-js";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import { KVClient, RangeRequest } from "@trireme/proto/etcdserverpb/rpc";
 import { LoopbackStores } from "../bench/store/loopback.ts";
 import { expectAtMost, note } from "./report.ts";
@@ -43,7 +44,10 @@ export async function boundList({ lists, byClock }: ListOptions): Promise<void> 
     // Reset the probes, to exclude the writes.
     for (const member of stores.members) await stores.probe(member);
     for (const member of stores.members) {
-      const kv = new KVClient(member.endpoint, stores.credentials(), { "grpc.max_receive_message_length": -1 });
+      const kv = new KVClient(member.endpoint, stores.credentials(), {
+        ...GRPC_TO_ADDRESS,
+        "grpc.max_receive_message_length": -1,
+      });
       const started = performance.now();
       const repeat = async (): Promise<void> => {
         for (let i = 0; i < lists; i++) expectAll(await list(kv));

@@ -1,9 +1,11 @@
 import { type ChannelCredentials, Metadata, type ServiceError, credentials } from "@grpc/grpc-js";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import { putRequest, rangeRequest } from "../guarantees/requests.ts";
 
 /** Short backoff, to reconnect quickly to a restarted member. */
 const CHANNEL_OPTIONS = {
+  ...GRPC_TO_ADDRESS,
   "grpc.max_reconnect_backoff_ms": 200,
   "grpc.initial_reconnect_backoff_ms": 50,
   "grpc.use_local_subchannel_pool": 1,

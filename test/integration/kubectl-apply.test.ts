@@ -5,7 +5,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import { ApplyRequest, type ApplyResponse, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { type StoreClient, createMemoryStore, prefixEnd } from "@trireme/store-client";
 import { expect, it, onTestFinished } from "vitest";
@@ -35,7 +35,7 @@ async function applyWithKubectl({ dir, ports }: ServerFixture): Promise<void> {
 async function applyWithGrpc({ dir, ports }: ServerFixture): Promise<ApplyResponse> {
   const { cert, key } = readKeyPair(dir, "admin");
   const tls = credentials.createSsl(readFileSync(join(dir, "ca.crt")), Buffer.from(key), Buffer.from(cert));
-  const client = new ManifestServiceClient(`127.0.0.1:${ports.grpc}`, tls);
+  const client = new ManifestServiceClient(`127.0.0.1:${ports.grpc}`, tls, GRPC_TO_ADDRESS);
   const manifest = Buffer.from(FILES.map((file) => readFileSync(file, "utf8")).join("\n---\n"));
   return new Promise<ApplyResponse>((resolve, reject) =>
     client.apply(ApplyRequest.fromPartial({ manifest }), (error, response) =>

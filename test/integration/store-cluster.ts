@@ -1,7 +1,7 @@
 // Runs three stores for a test, each in its own network namespace, so that links can be cut.
 import { credentials, Metadata } from "@grpc/grpc-js";
 import type { ChannelCredentials, ServiceError } from "@grpc/grpc-js";
-import { createCa, issue, writeKeyPair, writePrivateFile } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, createCa, issue, writeKeyPair, writePrivateFile } from "@trireme/pki";
 import type { Ca, KeyPair } from "@trireme/pki";
 import { KVClient, MaintenanceClient, PutRequest, RangeRequest } from "@trireme/proto/etcdserverpb/rpc";
 import { memoryTmpdir } from "@trireme/fixtures";
@@ -23,6 +23,7 @@ const STATUS_TIMEOUT_MS = 1000;
 
 /** Short backoff, to reconnect quickly to a restarted member. */
 const CHANNEL_OPTIONS = {
+  ...GRPC_TO_ADDRESS,
   "grpc.max_reconnect_backoff_ms": 200,
   "grpc.initial_reconnect_backoff_ms": 50,
   "grpc.use_local_subchannel_pool": 1,

@@ -5,6 +5,7 @@ import { type ClientReadableStream, Metadata, credentials, status } from "@grpc/
 import { type KubeObject, NAMESPACES, ROLEBINDINGS } from "@trireme/api";
 import { pollUntil } from "@trireme/base";
 import { connect } from "@trireme/grpc-client";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import {
   type Accepted,
   DeployRequest,
@@ -60,7 +61,7 @@ export async function startDeployCluster() {
   const cluster = await startCluster();
   const { client, server } = cluster;
   const [ca, key, cert] = ["ca.crt", "admin.key", "admin.crt"].map((name) => readFileSync(join(server.dir, name)));
-  const channel = [`127.0.0.1:${server.ports.grpc}`, credentials.createSsl(ca, key, cert)] as const;
+  const channel = [`127.0.0.1:${server.ports.grpc}`, credentials.createSsl(ca, key, cert), GRPC_TO_ADDRESS] as const;
   const deploys = new DeployServiceClient(...channel);
   const manifests = new ManifestServiceClient(...channel);
   const admin = connect({ servers: [channel[0]], ca, key, cert, timeoutMs: 30_000, heartbeatTimeoutMs: 60_000 });

@@ -105,6 +105,7 @@ export {
 } from "./node-authority.ts";
 export {
   APISERVER_NAME,
+  GRPC_TO_ADDRESS,
   NATS_ROUTES_GROUP,
   ROUTE_CERTIFICATE,
   checkAgent,

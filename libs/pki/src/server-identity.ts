@@ -6,6 +6,13 @@ import { type PeerCertificate, checkServerIdentity } from "node:tls";
  */
 export const APISERVER_NAME = "kube-apiserver";
 
+/**
+ * Options of a gRPC channel to an IP address. grpc-js would send that address as the TLS server name, which Node refuses
+ * (RFC 6066, section 3). The certificate must be valid for `localhost`, as those of apiservers and stores are, unless the
+ * channel has a `checkServerIdentity` that ignores its first argument.
+ */
+export const GRPC_TO_ADDRESS = { "grpc.ssl_target_name_override": "localhost" } as const;
+
 /** Returns an error if a verified certificate does not belong to an apiserver. Does not check SANs. */
 export function checkApiserverName({ subject }: Pick<PeerCertificate, "subject">): Error | undefined {
   if (subject?.CN === APISERVER_NAME) return undefined;

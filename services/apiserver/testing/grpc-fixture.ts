@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Metadata, credentials } from "@grpc/grpc-js";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import * as proto from "@trireme/proto/trireme/api/v1/manifest";
 import type { ServerFixture } from "./server-fixture.ts";
 
@@ -27,7 +27,7 @@ export class GrpcFixture {
   constructor({ dir, ports }: ServerFixture) {
     const { cert, key } = readKeyPair(dir, "admin");
     const secure = credentials.createSsl(readFileSync(join(dir, "ca.crt")), Buffer.from(key), Buffer.from(cert));
-    this.client = new proto.ManifestServiceClient(`127.0.0.1:${ports.grpc}`, secure);
+    this.client = new proto.ManifestServiceClient(`127.0.0.1:${ports.grpc}`, secure, GRPC_TO_ADDRESS);
   }
 
   /** Makes a unary call. Rejects with a ServiceError. */

@@ -1,6 +1,6 @@
 import { request as httpsRequest } from "node:https";
 import { Metadata, credentials } from "@grpc/grpc-js";
-import { type KeyPair, issue } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, type KeyPair, issue } from "@trireme/pki";
 import {
   CompactionRequest,
   PutRequest,
@@ -76,7 +76,11 @@ afterAll(() => harness.close());
 describe("sessions", () => {
   it("grant, renew, describe and revoke leases with the same rules as the Lease service", async () => {
     const { ca, cert, key } = harness.files(operator);
-    const client = new SessionServiceClient(`${ADDRESS}:${config.clientPort}`, credentials.createSsl(ca, key, cert));
+    const client = new SessionServiceClient(
+      `${ADDRESS}:${config.clientPort}`,
+      credentials.createSsl(ca, key, cert),
+      GRPC_TO_ADDRESS,
+    );
     const stream = client.open();
     const responses = new Map<bigint, SessionResponse["response"]>();
     stream.on("data", (batch: OpenResponse) => {

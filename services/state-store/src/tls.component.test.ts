@@ -1,13 +1,13 @@
 import { promisify } from "node:util";
 import { Client, Server, ServerCredentials, status } from "@grpc/grpc-js";
-import { NATS_ROUTES_GROUP, createCa, issue } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, NATS_ROUTES_GROUP, createCa, issue } from "@trireme/pki";
 import { expect, it, onTestFinished } from "vitest";
 import { channelCredentials } from "./tls.ts";
 
 it.each([
-  ["a member", { sans: ["localhost"] }, status.UNIMPLEMENTED],
-  ["another address", { sans: ["elsewhere"] }, status.UNAVAILABLE],
-  ["NATS on a member's machine", { sans: ["localhost"], o: NATS_ROUTES_GROUP }, status.UNAVAILABLE],
+  ["a member", { sans: ["127.0.0.1"] }, status.UNIMPLEMENTED],
+  ["another address", { sans: ["localhost"] }, status.UNAVAILABLE],
+  ["NATS on a member's machine", { sans: ["127.0.0.1"], o: NATS_ROUTES_GROUP }, status.UNAVAILABLE],
 ])("calls a peer only if it is a member: the certificate of %s", async (_, subject, code) => {
   const ca = await createCa("peer-ca");
   const pair = await issue({ ca, cn: "a", server: true, client: true, ...subject });
@@ -15,9 +15,7 @@ it.each([
   const server = new Server();
   const own = ServerCredentials.createSsl(null, [{ cert_chain: tls.cert, private_key: tls.key }]);
   const port = await promisify(server.bindAsync.bind(server))("127.0.0.1:0", own);
-  const client = new Client(`127.0.0.1:${port}`, channelCredentials(tls), {
-    "grpc.ssl_target_name_override": "localhost",
-  });
+  const client = new Client(`127.0.0.1:${port}`, channelCredentials(tls, "127.0.0.1"), GRPC_TO_ADDRESS);
   onTestFinished(() => {
     client.close();
     server.forceShutdown();

@@ -18,8 +18,10 @@ export function readStoreTls(dir: string, onError: (error: TriremeError) => void
   };
 }
 
-export function channelCredentials(tls: TlsFiles): ChannelCredentials {
-  return credentials.createSsl(tls.ca, tls.key, tls.cert, { checkServerIdentity: checkPeer });
+/** Returns credentials that accept only a peer whose certificate is valid for `host`, a name or an address. */
+export function channelCredentials(tls: TlsFiles, host: string): ChannelCredentials {
+  const verify = { checkServerIdentity: (_: string, certificate: PeerCertificate) => checkPeer(host, certificate) };
+  return credentials.createSsl(tls.ca, tls.key, tls.cert, verify);
 }
 
 /** A joining member is verified by its address, which the certificate of NATS on its machine has too. */

@@ -4,7 +4,7 @@ import { createServer } from "node:net";
 import path from "node:path";
 import { type ServiceError, credentials } from "@grpc/grpc-js";
 import type { Clock } from "@trireme/base";
-import { type Ca, type KeyPair, createCa, issue } from "@trireme/pki";
+import { type Ca, GRPC_TO_ADDRESS, type KeyPair, createCa, issue } from "@trireme/pki";
 import { ClusterClient, KVClient, LeaseClient, MaintenanceClient, WatchClient } from "@trireme/proto/etcdserverpb/rpc";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { StoreApp } from "../src/app.ts";
@@ -128,9 +128,9 @@ export class StoreHarness {
   clients(config: StoreConfig, pair: KeyPair = this.operator): Clients {
     const { ca, cert, key } = this.files(pair);
     const open = <C extends { close(): void }>(
-      Client: new (address: string, tls: ReturnType<typeof tlsOf>) => C,
+      Client: new (address: string, tls: ReturnType<typeof tlsOf>, options: object) => C,
     ): C => {
-      const client = new Client(`${config.address}:${config.clientPort}`, tlsOf());
+      const client = new Client(`${config.address}:${config.clientPort}`, tlsOf(), GRPC_TO_ADDRESS);
       this.opened.push(client);
       return client;
     };

@@ -1,6 +1,7 @@
 // Measures memory usage and restart recovery time with a large key space.
 import { Metadata } from "@grpc/grpc-js";
 import { sleep } from "@trireme/base";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import { KVClient, TxnRequest } from "@trireme/proto/etcdserverpb/rpc";
 import { VALUE, keyOf } from "./jobs.ts";
 import { residentBytes } from "./kernel.ts";
@@ -14,7 +15,7 @@ const RECOVERY_TIMEOUT_MS = 300_000;
 /** Writes `keys` keys. Returns the size of all keys and values in bytes. */
 export async function fill(stores: LoopbackStores, keys: number): Promise<number> {
   const { member } = await stores.leader();
-  const kv = new KVClient(member.endpoint, stores.credentials());
+  const kv = new KVClient(member.endpoint, stores.credentials(), GRPC_TO_ADDRESS);
   let next = 0;
   const writer = async (): Promise<void> => {
     while (next < keys) {

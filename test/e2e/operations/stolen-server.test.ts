@@ -9,7 +9,7 @@ import { credentials } from "@grpc/grpc-js";
 import { type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { contextSettings, loadKubeconfig } from "@trireme/client";
 import { createServerIdentities, readHostFile } from "@trireme/machine";
-import { leavesIn, readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, leavesIn, readKeyPair } from "@trireme/pki";
 import { MaintenanceClient } from "@trireme/proto/etcdserverpb/rpc";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
 import { PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
@@ -62,10 +62,13 @@ async function openDoors(dir: string): Promise<string[]> {
   const page = async (url: string, name: string) => (await statusOf(`https://${url}`, pair(name))) === 200;
   const trusted = (ca: string) => read(`${OWNER}/pki/${ca}.crt`);
   const grpc = (ca: string, name: string) =>
-    credentials.createSsl(Buffer.from(trusted(ca)), Buffer.from(pair(name).key), Buffer.from(pair(name).cert));
-  const store = new MaintenanceClient(`${server}:2379`, grpc("store-ca", "store-apiserver"));
-  const peer = new PeerServiceClient(`${server}:2380`, grpc("peer-ca", "peer"));
-  const agent = new NodeServiceClient(`${node}:10251`, grpc("node-ca", "apiserver-client"));
+    credentials.createSsl(Buffer.from(trusted(ca)), Buffer.from(pair(name).key), Buffer.from(pair(name).cert), {
+      // A thief has no reason to verify the name.
+      checkServerIdentity: () => undefined,
+    });
+  const store = new MaintenanceClient(`${server}:2379`, grpc("store-ca", "store-apiserver"), GRPC_TO_ADDRESS);
+  const peer = new PeerServiceClient(`${server}:2380`, grpc("peer-ca", "peer"), GRPC_TO_ADDRESS);
+  const agent = new NodeServiceClient(`${node}:10251`, grpc("node-ca", "apiserver-client"), GRPC_TO_ADDRESS);
   const route = connect({ host: server, port: 6222, rejectUnauthorized: false, ...pair("nats-route") });
   const connected = Promise.withResolvers<boolean>();
   const bus = createNatsBus({

@@ -114,7 +114,8 @@ describe("the store's peer port (A5)", () => {
     };
     const clientOf = ({ cert, key }: ReturnType<typeof pair>): PeerServiceClient => {
       const tls = credentials.createSsl(Buffer.from(pair("peer").ca), Buffer.from(key!), Buffer.from(cert!));
-      return new PeerServiceClient(`${now.servers[1]!.address}:2380`, tls);
+      const { address, name } = now.servers[1]!;
+      return new PeerServiceClient(`${address}:2380`, tls, { "grpc.ssl_target_name_override": name });
     };
     const client = clientOf(pair("peer"));
     const nats = clientOf(pair("nats-route"));

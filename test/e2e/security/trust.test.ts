@@ -14,12 +14,14 @@ import { createApiClient } from "@trireme/client";
 import { connect as connectGrpc } from "@trireme/grpc-client";
 import { joinCluster } from "@trireme/machine";
 import {
+  GRPC_TO_ADDRESS,
   type HostRole,
   JOIN_PATH,
-  STORAGE_FORMAT,
   RENEW_PATH,
+  STORAGE_FORMAT,
   TOKEN_SECRET_TYPE,
   type TokenData,
+  checkAgent,
   createJoinToken,
   createRequest,
   createSigningKey,
@@ -390,7 +392,10 @@ describe("the trust relations:", () => {
     const logs = async ({ cert, key }: Identity): Promise<string> => {
       const client = new NodeServiceClient(
         `${address}:10251`,
-        credentials.createSsl(nodeCa, Buffer.from(key!), Buffer.from(cert!)),
+        credentials.createSsl(nodeCa, Buffer.from(key!), Buffer.from(cert!), {
+          checkServerIdentity: (_, certificate) => checkAgent(attacker().name, address, certificate),
+        }),
+        GRPC_TO_ADDRESS,
       );
       return new Promise<string>((resolve) => {
         const stream = client.logs({ namespace: "x", pod: "x", container: "x" } as Any);

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
 import { AUDIT_PATH, type AuditSearchResult, IMAGE_API_PATH } from "@trireme/contracts";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import { ApplyRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { KEEP_ALIVE, type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
@@ -31,7 +31,7 @@ async function applyOverGrpc(as: string | undefined, manifest: string): Promise<
   const pair = as === undefined ? undefined : readKeyPair(server.dir, as);
   const ca = readFileSync(join(server.dir, "ca.crt"));
   const tls = credentials.createSsl(ca, pair && Buffer.from(pair.key), pair && Buffer.from(pair.cert));
-  const client = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, tls);
+  const client = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, tls, GRPC_TO_ADDRESS);
   const request = { ...ApplyRequest.decode(Buffer.alloc(0)), manifest: Buffer.from(manifest) };
   await new Promise((resolve) => client.apply(request, resolve));
   client.close();

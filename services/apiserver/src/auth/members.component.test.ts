@@ -3,6 +3,7 @@ import { Agent } from "node:https";
 import { Metadata, credentials, status } from "@grpc/grpc-js";
 import { PODS, type Pod, type Resource, type TokenRequest } from "@trireme/api";
 import { LOGIN_CODES_PATH, REPLICATED_CLAIM, controllerUser, scopeLabels } from "@trireme/contracts";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import { GetRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { callerNamed, podNamed } from "../../testing/fixture.ts";
@@ -63,7 +64,7 @@ it("rejects the token if the ingress proxy of that node has forwarded it", async
 
 it("rejects a forwarded token in a gRPC call", async () => {
   const tls = credentials.createSsl(readFileSync(`${server.dir}/ca.crt`));
-  const client = new ManifestServiceClient(`${NODE}:${server.ports.grpc}`, tls);
+  const client = new ManifestServiceClient(`${NODE}:${server.ports.grpc}`, tls, GRPC_TO_ADDRESS);
   onTestFinished(() => client.close());
   const object = { resource: { version: "v1", resource: "pods" }, namespace: "default", name: "db-0" };
   const codeWith = (headers: object): Promise<status> =>

@@ -5,7 +5,7 @@ import { TriremeError, afterIterations, systemClock } from "@trireme/base";
 import { NODES, type Node, type Pod, type Resource } from "@trireme/api";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
 import { type ClientReadableStream, type ServiceError, connectivityState, experimental, status } from "@grpc/grpc-js";
-import { LiveIdentity, checkAgent, clientAuthoritiesOf } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, LiveIdentity, checkAgent, clientAuthoritiesOf } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../registry/object-store.ts";
 
@@ -19,6 +19,7 @@ const PROBE_TIMEOUT_MS = 1000;
 
 /** gRPC channel options: reconnect to a restarted node within a second, and detect dead nodes on idle streams. */
 const CHANNEL = {
+  ...GRPC_TO_ADDRESS,
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
   "grpc.keepalive_time_ms": 10_000,
@@ -116,7 +117,7 @@ export class Agents {
     known?.close();
     const tls = this.tls();
     const secure = experimental.createCertificateProviderChannelCredentials(tls, tls, {
-      checkServerIdentity: (host, certificate) => checkAgent(node, host, certificate),
+      checkServerIdentity: (_, certificate) => checkAgent(node, address, certificate),
     });
     const client = new NodeServiceClient(`${address}:${AGENT_PORT}`, secure, CHANNEL);
     this.connections.set(key, client);

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Metadata, type ServiceError, credentials, status } from "@grpc/grpc-js";
 import { MAX_MANIFEST_BYTES, MAX_MANIFEST_OBJECTS } from "@trireme/api";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import { Status } from "@trireme/proto/google/rpc/status";
 import {
   ApplyFailure,
@@ -22,7 +22,7 @@ beforeAll(async () => {
   server = await startServer();
   const { cert, key } = readKeyPair(server.dir, "admin");
   const tls = credentials.createSsl(readFileSync(join(server.dir, "ca.crt")), Buffer.from(key), Buffer.from(cert));
-  client = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, tls);
+  client = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, tls, GRPC_TO_ADDRESS);
 });
 afterAll(async () => {
   client.close();

@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { type ChannelOptions, Client, compressionAlgorithms, credentials, status } from "@grpc/grpc-js";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import { ListRequest, ManifestServiceService } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
@@ -16,7 +17,7 @@ afterAll(() => server.stop());
 function call(path: string, message: Uint8Array, options: ChannelOptions = {}): Promise<{ code: status }> {
   const read = (name: string): Buffer => readFileSync(`${server.dir}/${name}`);
   const tls = credentials.createSsl(read("ca.crt"), read("admin.key"), read("admin.crt"));
-  const client = new Client(`127.0.0.1:${server.ports.grpc}`, tls, options);
+  const client = new Client(`127.0.0.1:${server.ports.grpc}`, tls, { ...GRPC_TO_ADDRESS, ...options });
   onTestFinished(() => client.close());
   const unchanged = (bytes: Buffer): Buffer => bytes;
   return new Promise((resolve) => {

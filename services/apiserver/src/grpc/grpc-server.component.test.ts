@@ -3,7 +3,7 @@ import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { Metadata, type ServiceError, credentials, status } from "@grpc/grpc-js";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import { BadRequest, ErrorInfo, ResourceInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
 import { HealthClient, HealthCheckResponse_ServingStatus as Serving } from "@trireme/proto/grpc/health/v1/health";
@@ -48,7 +48,7 @@ function secure(as?: string) {
 }
 
 function clientOf(as?: string): ManifestServiceClient {
-  const client = new ManifestServiceClient(address, secure(as));
+  const client = new ManifestServiceClient(address, secure(as), GRPC_TO_ADDRESS);
   closers.push(() => client.close());
   return client;
 }
@@ -266,7 +266,7 @@ describe("readable answers", () => {
 
 describe("health", () => {
   it("reports the server and each service without authentication, and watches them", async () => {
-    const client = new HealthClient(address, secure());
+    const client = new HealthClient(address, secure(), GRPC_TO_ADDRESS);
     closers.push(() => client.close());
     for (const service of ["", "trireme.api.v1.DeployService", "trireme.api.v1.ManifestService"]) {
       const answer = await call<{ status: number }>((done) => client.check({ service }, done));

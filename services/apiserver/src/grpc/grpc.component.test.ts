@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type ServiceError, credentials, status } from "@grpc/grpc-js";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import {
   type ApplyResponse,
   ApplyResult_Outcome as Outcome,
@@ -35,6 +35,7 @@ function clientOf(as: string): ManifestServiceClient {
   const client = new ManifestServiceClient(
     `127.0.0.1:${server.ports.grpc}`,
     credentials.createSsl(ca, Buffer.from(key), Buffer.from(cert)),
+    GRPC_TO_ADDRESS,
   );
   clients.push(client);
   return client;
@@ -199,7 +200,11 @@ describe("ManifestService", () => {
 
   it("rejects missing credentials and forbidden calls", async () => {
     const ca = readFileSync(join(server.dir, "ca.crt"));
-    const anonymous = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, credentials.createSsl(ca));
+    const anonymous = new ManifestServiceClient(
+      `127.0.0.1:${server.ports.grpc}`,
+      credentials.createSsl(ca),
+      GRPC_TO_ADDRESS,
+    );
     clients.push(anonymous);
     const list = {
       resource: PODS,

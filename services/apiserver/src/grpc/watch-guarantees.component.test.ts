@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
 import { CONFIGMAPS, type KubeObject } from "@trireme/api";
 import { type ApiClient, createApiClient } from "@trireme/client";
-import { readKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, readKeyPair } from "@trireme/pki";
 import {
   EventType,
   ManifestServiceClient,
@@ -36,7 +36,7 @@ beforeAll(async () => {
   http1 = createApiClient(options);
   http2 = createApiClient({ ...options, http2: true });
   const secure = credentials.createSsl(ca, Buffer.from(key), Buffer.from(cert));
-  grpc = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, secure);
+  grpc = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, secure, GRPC_TO_ADDRESS);
 });
 
 afterAll(async () => {

@@ -7,7 +7,7 @@ import { Metadata, credentials } from "@grpc/grpc-js";
 import { createApiClient, delegatedAuthorizer } from "@trireme/client";
 import * as paths from "@trireme/contracts";
 import { HISTORY_PATH } from "@trireme/history";
-import { issue, readCa, readKeyPair, resign, sharedFolderOf, writeKeyPair } from "@trireme/pki";
+import { GRPC_TO_ADDRESS, issue, readCa, readKeyPair, resign, sharedFolderOf, writeKeyPair } from "@trireme/pki";
 import { ManifestServiceClient, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
 import { fakeTlsSocket } from "@trireme/fixtures";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
@@ -66,7 +66,7 @@ async function watch({ as, headers = {} }: SendOptions): Promise<{ open: number 
   const [response] = (await once(request, "response")) as [IncomingMessage];
   expect(response.statusCode).toBe(200);
   const tls = credentials.createSsl(trusted, pair && Buffer.from(pair.key), pair && Buffer.from(pair.cert));
-  const client = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, tls);
+  const client = new ManifestServiceClient(`127.0.0.1:${server.ports.grpc}`, tls, GRPC_TO_ADDRESS);
   const resource = { group: "", version: "v1", resource: "namespaces" };
   const call = client.watch({ ...WatchRequest.decode(Buffer.alloc(0)), resource }, Metadata.fromHttp2Headers(headers));
   await once(call, "data");

@@ -1,12 +1,12 @@
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { MemberInfo } from "@trireme/mvcc";
-import { type MemberTable, PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
+import type { MemberTable } from "@trireme/proto/trireme/raft/v1/raft";
 import type { Logger } from "@trireme/telemetry";
 import { toMemberInfo } from "../apply/convert.ts";
 import { hex } from "../peers/cluster.ts";
 import { type PeerRequest, type PeerResponse, sendPeerRequest } from "../peers/requests.ts";
-import { PEER_CHANNEL_OPTIONS, REMOVED_TEXT } from "../peers/link.ts";
-import { type TlsFiles, channelCredentials } from "../tls.ts";
+import { REMOVED_TEXT, peerClient } from "../peers/link.ts";
+import type { TlsFiles } from "../tls.ts";
 import type { InitialCluster } from "./initial-cluster.ts";
 
 /**
@@ -29,7 +29,7 @@ export function requestWithoutId(
   question: PeerRequest,
   timeoutMs: number,
 ): Promise<PeerResponse> {
-  const client = new PeerServiceClient(address, channelCredentials(tls), PEER_CHANNEL_OPTIONS);
+  const client = peerClient(address, "", tls);
   return sendPeerRequest(client, { hello: undefined, question }, timeoutMs).finally(() => client.close());
 }
 

@@ -1,4 +1,3 @@
-import { credentials } from "@grpc/grpc-js";
 import { issue } from "@trireme/pki";
 import {
   PutRequest,
@@ -7,9 +6,9 @@ import {
   TxnRequest,
   WatchRequest,
 } from "@trireme/proto/etcdserverpb/rpc";
-import { PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
 import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
+import { peerClient } from "../peers/link.ts";
 import { StoreHarness, call } from "../../testing/app-harness.ts";
 
 const recordOf = (name: string) => Buffer.from(`/registry/core/configmaps/kube-system/trireme-host-${name}`);
@@ -56,7 +55,7 @@ it("rejects the peer certificate of a removed server, also with a new member ID"
   const { ca, cert, key } = harness.files(
     await issue({ ca: harness.ca, cn: "two", sans: ["127.1.9.2"], client: true }),
   );
-  const peer = new PeerServiceClient(`${config.address}:${config.peerPort}`, credentials.createSsl(ca, key, cert));
+  const peer = peerClient(`${config.address}:${config.peerPort}`, "", { ca, cert, key });
   onTestFinished(() => peer.close());
   const connect = (memberId: bigint) =>
     new Promise((resolve) => {

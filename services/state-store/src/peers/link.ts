@@ -1,6 +1,7 @@
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 import { type Clock, Keepalive, afterIterations, backoffDelay, errorFrom } from "@trireme/base";
 import type { MemberInfo } from "@trireme/mvcc";
+import { GRPC_TO_ADDRESS } from "@trireme/pki";
 import {
   type ConnectRequest,
   type ConnectResponse,
@@ -41,7 +42,8 @@ const PING_EVERY_MS = 30_000;
 const PING_TIMEOUT_MS = 30_000;
 
 /** Channel options for connections between members. */
-export const PEER_CHANNEL_OPTIONS = {
+const PEER_CHANNEL_OPTIONS = {
+  ...GRPC_TO_ADDRESS,
   "grpc.keepalive_time_ms": KEEPALIVE_MS,
   "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
   "grpc.keepalive_permit_without_calls": 1,
@@ -82,12 +84,13 @@ export const REMOVED_TEXT = "the member has been permanently removed from the cl
 /** The error for a removed member whose server has a new member: it runs from an old copy of its files. */
 export const REPLACED_TEXT = "the member has been replaced";
 
-/** Returns channel options that verify the certificate against the member's name instead of its address. */
-export function identityOptions(member: MemberInfo): Record<string, string> {
-  // Before a member has started its name is unknown, and the certificate must be valid for the address.
-  if (member.name === "") return {};
-  const [host] = splitHostPort(peerAddressOf(member));
-  return { "grpc.ssl_target_name_override": member.name, "grpc.default_authority": host };
+/**
+ * Returns a client that verifies the certificate against the member's name. Before a member has started its name is
+ * empty, and the certificate must be valid for the address.
+ */
+export function peerClient(address: string, name: string, tls: TlsFiles): PeerServiceClient {
+  const [host] = splitHostPort(address);
+  return new PeerServiceClient(address, channelCredentials(tls, name || host), PEER_CHANNEL_OPTIONS);
 }
 
 /** The outgoing connection to one peer. Reconnects until it is closed. */
@@ -177,10 +180,7 @@ export class PeerLink {
   private connect(): void {
     const { tls, hello, log, clock } = this.options;
     const { member } = this;
-    const client = new PeerServiceClient(peerAddressOf(member), channelCredentials(tls), {
-      ...PEER_CHANNEL_OPTIONS,
-      ...identityOptions(member),
-    });
+    const client = peerClient(peerAddressOf(member), member.name, tls);
     const stream = client.connect();
     this.client = client;
     this.stream = stream;

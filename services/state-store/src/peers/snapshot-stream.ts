@@ -1,13 +1,12 @@
 import { once } from "node:events";
 import type { Hello } from "@trireme/proto/trireme/raft/v1/raft";
-import { PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
 import type { SnapMessage } from "@trireme/raft";
 import type { MemberInfo } from "@trireme/mvcc";
 import { filePieces } from "../snapshot/snapshot-file.ts";
-import { type TlsFiles, channelCredentials } from "../tls.ts";
+import type { TlsFiles } from "../tls.ts";
 import { peerAddressOf } from "./cluster.ts";
 import { toWire } from "./codec.ts";
-import { PEER_CHANNEL_OPTIONS, identityOptions } from "./link.ts";
+import { peerClient } from "./link.ts";
 
 /** Timeout for sending a snapshot, enough for 1 GiB at 2 MB/s. Keepalive pings detect a lost peer much sooner. */
 const SEND_TIMEOUT_MS = 600_000;
@@ -23,10 +22,7 @@ export async function sendSnapshot(options: {
   readonly file: string;
 }): Promise<void> {
   const { member, hello, message } = options;
-  const client = new PeerServiceClient(peerAddressOf(member), channelCredentials(options.tls), {
-    ...PEER_CHANNEL_OPTIONS,
-    ...identityOptions(member),
-  });
+  const client = peerClient(peerAddressOf(member), member.name, options.tls);
   try {
     let settle: (error: Error | null) => void = () => undefined;
     const completed = new Promise<void>((resolve, reject) => {
