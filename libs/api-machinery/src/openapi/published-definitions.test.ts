@@ -15,60 +15,11 @@ const messages = Object.values<unknown>(api).filter(
 );
 const models = definitions();
 
-/** The models are those of 1.34. These messages and fields are newer, or Trireme's own. */
+/** Trireme's own fields. */
 const NOT_IN_MODELS: ReadonlySet<string> = new Set([
-  "PodSchedulingGroup",
-  "WorkloadReference",
-  "PodSpec.schedulingGroup",
-  "PodCertificateProjection.userAnnotations",
-  "PodStatus.allocatedResources",
-  "PodStatus.resources",
-  "NodeStatus.declaredFeatures",
-  "CustomResourceDefinitionCondition.observedGeneration",
-  "CustomResourceDefinitionStatus.observedGeneration",
-  "CSIDriverSpec.serviceAccountTokenInSecrets",
-  "CSIDriverSpec.preventPodSchedulingIfMissing",
-  "MutatingAdmissionPolicy",
-  "MutatingAdmissionPolicySpec",
-  "Mutation",
-  "ApplyConfiguration",
-  "JSONPatch",
-  "MutatingAdmissionPolicyBinding",
-  "MutatingAdmissionPolicyBindingSpec",
-  "ShardInfo",
-  "ListMeta.shardInfo",
-  "VolumeMountStatus.volumeStatus",
-  "VolumeStatus",
-  "ImageVolumeStatus",
-  "ResourceHealth.message",
-  "PodStatus.nodeAllocatableResourceClaimStatuses",
-  "NodeAllocatableResourceClaimStatus",
-  "Device.nodeAllocatableResourceMappings",
-  "NodeAllocatableResourceMapping",
-  ...["ints", "bools", "strings", "versions"].map((name) => `DeviceAttribute.${name}`),
-  // Trireme's own.
   "PersistentVolumeStatus.data",
   "PersistentVolumeClaimStatus.data",
   "PersistentVolumeClaimSpec.replace",
-]);
-
-/** Fields that became required or optional after 1.34. */
-const PRESENCE_CHANGED: ReadonlySet<string> = new Set([
-  "ValidatingAdmissionPolicyBindingSpec.policyName",
-  "ValidatingAdmissionPolicyBindingSpec.validationActions",
-  "ValidatingAdmissionPolicyBinding.spec",
-  "IPAddress.spec",
-  "TokenReviewSpec.token",
-  "TokenRequestSpec.audiences",
-  "TokenRequestStatus.token",
-  "TokenRequestStatus.expirationTimestamp",
-  "RoleRef.apiGroup",
-  "PriorityClass.value",
-  "PodFailurePolicyOnPodConditionsPattern.status",
-  "EndpointSlice.endpoints",
-  ...["disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"].map(
-    (name) => `PodDisruptionBudgetStatus.${name}`,
-  ),
 ]);
 
 /** The type and format of each scalar in the models. */
@@ -137,7 +88,7 @@ describe("declarations", () => {
 
 describe("published definitions", () => {
   // The metrics API is published separately, and trireme.dev not at all.
-  const core = messages.filter((m) => /^io\.k8s\.(?!metrics\.)/.test(m.package) && !NOT_IN_MODELS.has(m.name));
+  const core = messages.filter((m) => /^io\.k8s\.(?!metrics\.)/.test(m.package));
   const published = core.filter((m) => modelName(m, models) !== undefined);
 
   it("cover nearly everything that is declared", () => {
@@ -170,8 +121,7 @@ describe("published definitions", () => {
     for (const [name, own] of fields) {
       const { isRequired, ...type } = model[name]!;
       expect(modelType(own), name).toEqual(type);
-      const expected = isRequired !== PRESENCE_CHANGED.has(`${message.name}.${name}`);
-      if (own.presence !== "always") expect(own.presence === "required", `${name} required`).toBe(expected);
+      if (own.presence !== "always") expect(own.presence === "required", `${name} required`).toBe(isRequired);
     }
   });
 });
