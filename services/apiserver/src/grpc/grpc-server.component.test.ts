@@ -315,8 +315,8 @@ describe("reflection", () => {
     );
 
   it.each([
-    ["v1", () => new ReflectionV1(address, secure("admin"))],
-    ["v1alpha", () => new ReflectionV1Alpha(address, secure("admin"))],
+    ["v1", () => new ReflectionV1(address, secure("admin"), GRPC_TO_ADDRESS)],
+    ["v1alpha", () => new ReflectionV1Alpha(address, secure("admin"), GRPC_TO_ADDRESS)],
   ])("answers the requests of grpcurl, %s", async (_version, client) => {
     const [services, bySymbol, byMethod, byName, missing] = await send(
       client(),
@@ -342,12 +342,12 @@ describe("reflection", () => {
   });
 
   it("has the types of error details, and requires authentication", async () => {
-    const [details] = await send(new ReflectionV1(address, secure("admin")), [
+    const [details] = await send(new ReflectionV1(address, secure("admin"), GRPC_TO_ADDRESS), [
       "fileContainingSymbol",
       "google.rpc.BadRequest.FieldViolation",
     ]);
     expect(files(details)).toContain(base64Of("google/protobuf/duration.proto"));
-    const foreign = new ReflectionV1(address, secure());
+    const foreign = new ReflectionV1(address, secure(), GRPC_TO_ADDRESS);
     expect((await failure(send(foreign, ["listServices", "*"]))).code).toBe(status.UNAUTHENTICATED);
   });
 });
