@@ -1,5 +1,5 @@
 // Bundles the services, the command line and the web interface into the directory given as the argument.
-import { globSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { fileURLToPath } from "node:url";
 import { deflateSync } from "node:zlib";
@@ -172,6 +172,21 @@ const loaders = await build({
 
 const ofCli = cli.map(({ metafile }) => metafile);
 const metafiles = [ui, programs.metafile, ...ofCli, loaders.metafile];
+
+/**
+ * esbuild wraps a module that a dynamic import reaches in an initializer. It may omit the call if other modules get its
+ * exports through `export *`, and its constants are then undefined.
+ */
+function checkInitializers(script: string): void {
+  const text = readFileSync(script, "utf8");
+  const called = new Set(text.match(/\binit_\w+(?=\(\))/g));
+  for (const [, name, source] of text.matchAll(/\b(init_\w+)=__esm\(\{(?:async)?"([^"]+)"/g)) {
+    if (!called.has(name!)) throw new Error(`${script} never initializes ${source}; re-export it by names, not with *`);
+  }
+}
+for (const path of [programs.metafile, ...ofCli].flatMap(({ outputs }) => Object.keys(outputs))) {
+  if (path.endsWith(".js")) checkInitializers(path);
+}
 
 /** Lists the files of the checkout that builds have read. `tri` builds again once one of them has changed. */
 function listSources(file: string, builds: readonly Metafile[], ...others: string[]): void {

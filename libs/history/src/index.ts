@@ -4,7 +4,8 @@
  *
  * Times are milliseconds since the epoch. The query parameters of each path are the fields of its query type.
  */
-export * from "./changes.ts";
+export { CHANGE_PATH, HISTORY_PATH, byObject, qualifiedResource } from "./changes.ts";
+export type * from "./changes.ts";
 
 export * from "./node-queries.ts";
 export * from "./node-records.ts";
