@@ -69,6 +69,7 @@ export class Rclone {
 
   private start(): ClientHttp2Session {
     const child = startProgram(dependent([...SERVE, ...this.args]), { env: this.env });
+    // @ts-expect-error Node documents a pair of its own streams, but its types allow only web streams.
     const createConnection = (): Duplex => Duplex.from({ readable: child.stdout, writable: child.stdin });
     const session = connect("http://rclone", { createConnection });
     child.stderr.setEncoding("utf8").on("data", (output: string) => {

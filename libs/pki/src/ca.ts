@@ -290,7 +290,7 @@ export function fingerprintOf(cert: string | Uint8Array): string {
 }
 
 /** Returns the public key (SPKI, DER) of a private key (PEM). */
-export function publicKeyOf(key: string): Buffer {
+export function publicKeyOf(key: string): Buffer<ArrayBuffer> {
   return createPublicKey(key).export({ type: "spki", format: "der" });
 }
 

@@ -54,7 +54,7 @@ function forward(call: ServerDuplexStream<DialRequest, DialResponse>, port: numb
     if (isOpen) call.emit("error", { code: status.ABORTED, details: code });
     else reply({ opened: { errorCode: code } });
   });
-  socket.on("data", (data) => reply({ data }));
+  socket.on("data", (data: Buffer) => reply({ data }));
   socket.once("end", () => reply({ end: true }));
   socket.once("close", () => call.end());
   call.on("data", ({ data }: DialRequest) => socket.write(data));

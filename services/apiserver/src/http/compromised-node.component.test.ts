@@ -5,7 +5,12 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
-import { type Http2SecureServer, type IncomingHttpHeaders, createSecureServer } from "node:http2";
+import {
+  type ServerHttp2Stream,
+  type Http2SecureServer,
+  type IncomingHttpHeaders,
+  createSecureServer,
+} from "node:http2";
 import { request as httpsRequest } from "node:https";
 import { type Server, createServer } from "node:net";
 import { join } from "node:path";
@@ -43,7 +48,7 @@ beforeAll(async () => {
     const san = "san" in node ? node.san : node.address;
     await server.identity(name, { cn: node.cn, san, foreign: "foreign" in node });
     const agent = createSecureServer(readKeyPair(server.dir, name));
-    agent.on("stream", (stream, headers) => {
+    agent.on("stream", (stream: ServerHttp2Stream, headers) => {
       received.push(headers);
       stream.on("error", () => undefined);
       stream.respond({ ":status": node.status, location: `https://127.0.0.1:${port}/`, "set-cookie": "stolen=1" });

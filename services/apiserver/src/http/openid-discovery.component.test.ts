@@ -1,5 +1,5 @@
 /** Goal: external services can verify ServiceAccount tokens. Method: verify one using only the published documents. */
-import { type JsonWebKey, createPublicKey, verify } from "node:crypto";
+import { createPublicKey, verify, type webcrypto } from "node:crypto";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
@@ -22,7 +22,7 @@ it("the published keys verify the tokens of ServiceAccounts", async () => {
   ];
   const decode = (part: string): unknown => JSON.parse(Buffer.from(part, "base64url").toString());
   expect(decode(claims)).toMatchObject({ iss: issuer, sub: "system:serviceaccount:default:default" });
-  const { keys } = (await send(new URL(uri!).pathname)) as { keys: (JsonWebKey & { kid: string })[] };
+  const { keys } = (await send(new URL(uri!).pathname)) as { keys: (webcrypto.JsonWebKey & { kid: string })[] };
   const key = keys.find(({ kid }) => kid === (decode(head) as { kid: string }).kid)!;
   const options = { key: createPublicKey({ key, format: "jwk" }), dsaEncoding: "ieee-p1363" } as const;
   expect(verify("sha256", Buffer.from(`${head}.${claims}`), options, Buffer.from(signature, "base64url"))).toBe(true);

@@ -1,4 +1,3 @@
-import { type JsonWebKey } from "node:crypto";
 import type { SigningKeys } from "../auth/tokens/signing-keys.ts";
 import { ISSUER } from "../auth/tokens/token-authority.ts";
 import { sendBytes, sendJson } from "./exchange.ts";
@@ -17,7 +16,7 @@ export function openIdRoutes(authorize: Authorize, keys: SigningKeys): Route[] {
   };
   const keySet = (): string =>
     JSON.stringify({
-      keys: [...keys.verifying.values()].map(({ id, publicKey }): JsonWebKey => {
+      keys: [...keys.verifying.values()].map(({ id, publicKey }) => {
         return { ...publicKey.export({ format: "jwk" }), use: "sig", kid: id, alg: "ES256" };
       }),
     });

@@ -36,6 +36,7 @@ function connectionOf(input: Readable, output: Writable): Duplex {
     output.write(chunk);
     done();
   };
+  // @ts-expect-error Node documents a pair of its own streams, but its types allow only web streams.
   return Duplex.from({ readable: input, writable: new Writable({ write }) });
 }
 

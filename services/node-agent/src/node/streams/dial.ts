@@ -74,7 +74,7 @@ async function forward(call: DialCall, socket: Socket): Promise<void> {
   let failure: NodeJS.ErrnoException | undefined;
   socket.on("error", (error) => (failure = error));
   socket.setTimeout(IDLE_MS, () => socket.destroy(systemError("ETIMEDOUT")));
-  socket.on("data", (data) => {
+  socket.on("data", (data: Buffer) => {
     if (call.write({ data, end: false })) return;
     socket.pause();
     call.once("drain", () => socket.resume());

@@ -403,7 +403,7 @@ it.each([
 const issuerOf = (host: string): Promise<string> =>
   new Promise((resolve, reject) => {
     const socket = connect({ port: ports.https, host: LOCAL, servername: host, rejectUnauthorized: false }, () => {
-      resolve(socket.getPeerCertificate().issuer.CN);
+      resolve(String(socket.getPeerCertificate().issuer.CN));
       socket.destroy();
     });
     socket.on("error", reject);

@@ -13,7 +13,7 @@ import {
   createServer,
   request,
 } from "node:http";
-import { connect as connectHttp2, createServer as createHttp2Server } from "node:http2";
+import { type ServerHttp2Stream, connect as connectHttp2, createServer as createHttp2Server } from "node:http2";
 import { type AddressInfo, type Server, connect, createServer as createTcpServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -81,7 +81,7 @@ function httpPod(pod: string): Server {
 }
 
 function grpcPod(): Server {
-  return createHttp2Server().on("stream", (stream) => {
+  return createHttp2Server().on("stream", (stream: ServerHttp2Stream) => {
     stream.respond({ ":status": 200 }, { waitForTrailers: true });
     stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" })).pipe(stream);
   });
