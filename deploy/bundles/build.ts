@@ -201,6 +201,6 @@ listSources("cli-sources.txt", ofCli);
 // The source files of each bundle. A release derives its bill of materials from them.
 const outputs = metafiles.flatMap((one) => Object.entries(one.outputs));
 const origin = (source: string): string =>
-  DESCRIPTIONS.test(source) ? "test/node_modules/@kubernetes/client-node/dist/gen/models" : source;
+  DESCRIPTIONS.test(source) ? "node_modules/@kubernetes/client-node/dist/gen/models" : source;
 const inputs = Object.fromEntries(outputs.map(([path, output]) => [path, Object.keys(output.inputs).map(origin)]));
 writeFileSync(`${outdir}/inputs.json`, JSON.stringify(inputs));

@@ -2,7 +2,7 @@
 // of @kubernetes/client-node, which are generated from Kubernetes' OpenAPI document.
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 
-const MODELS = "test/node_modules/@kubernetes/client-node/dist/gen/models";
+const MODELS = "node_modules/@kubernetes/client-node/dist/gen/models";
 /** A model of a stable API version. The group is part of the name only if it is ambiguous, as in `CoreV1Event`. */
 const STABLE = /^((?:[A-Z][a-z]+)?V\d[A-Z]\w*)\.js$/;
 const COMMENT = String.raw`(?:/\*\*\n *\* (.*)\n *\*/\n *)?`;

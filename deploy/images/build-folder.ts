@@ -7,7 +7,7 @@ import { closureOf } from "./debian-closure.ts";
 import { type DebFile, type DebianArchive, openDebianArchive, pruneDownloads, refreshLists } from "./debian.ts";
 import { unmetNeeds } from "./elf.ts";
 import { type CachedLayer, openLayerCache } from "./layer-cache.ts";
-import type { BundleLayer, ImageRecipe, LayerRecipe } from "./recipe.ts";
+import type { BundleLayer, DebianLayer, ImageRecipe, LayerRecipe } from "./recipe.ts";
 import { filesBelow, readSourceFiles } from "./source-files.ts";
 import type { TarEntry } from "./tar.ts";
 
@@ -51,11 +51,11 @@ if (!existsSync(join(cache, "images.tar")) || !existsSync(stamp) || readFileSync
 }
 
 /**
- * Hashes the build inputs: recipes, source files, the builder itself, package-lock.json, architecture and Debian
- * release. Debian packages are not included.
+ * Hashes the build inputs: recipes, source files, the builder itself, package-lock.json, architecture, Node's version
+ * and Debian release. Debian packages are not included.
  */
 function hashInputs(recipes: readonly ImageRecipe[]): string {
-  const hash = createHash("sha256").update(process.arch).update(JSON.stringify(recipes));
+  const hash = createHash("sha256").update(process.arch).update(process.version).update(JSON.stringify(recipes));
   const sources = [
     ...filesBelow(import.meta.dirname).map((file) => join(import.meta.dirname, file)),
     ...filesBelow(folder).map((file) => join(folder, file)),
@@ -94,7 +94,7 @@ async function build(recipes: readonly ImageRecipe[], debianDir: string): Promis
       const drop = layer.drop ?? [];
       return layerCache.get([program, debs, drop], () => withFolders(debs.flatMap((deb) => archive.unpack(deb, drop))));
     }
-    const entries = layer.from === "bundle" ? [bundle(layer)] : readSourceFiles(folder, layer);
+    const entries = entriesOf(layer);
     const from = entries.map((entry) =>
       entry.type === "file" ? [entry.path, entry.mode, hashOf(entry.content)] : entry,
     );
@@ -145,13 +145,24 @@ function planLayers(recipes: readonly ImageRecipe[], archive: DebianArchive) {
   });
 }
 
+function entriesOf(layer: Exclude<LayerRecipe, DebianLayer>): TarEntry[] {
+  switch (layer.from) {
+    case "node":
+      return [{ type: "file", path: "usr/local/bin/node", content: readFileSync(process.execPath), mode: 0o755 }];
+    case "bundle":
+      return [bundle(layer)];
+    case "files":
+      return readSourceFiles(folder, layer);
+  }
+}
+
 function bundle(layer: BundleLayer): TarEntry {
   const { outputFiles } = buildSync({
     entryPoints: [join(folder, layer.entry)],
     bundle: true,
     platform: "node",
     format: "cjs",
-    target: layer.target,
+    target: `node${process.versions.node}`,
     // pg-native is an optional dependency; pg works without it.
     external: ["pg-native"],
     minifySyntax: true,

@@ -13,7 +13,7 @@ export interface ImageRecipe {
   readonly config: ImageConfig;
 }
 
-export type LayerRecipe = DebianLayer | BundleLayer | FilesLayer;
+export type LayerRecipe = DebianLayer | NodeLayer | BundleLayer | FilesLayer;
 
 /**
  * A layer of Debian packages and their dependencies, excluding any already in lower layers. Packages are only unpacked,
@@ -28,13 +28,19 @@ export interface DebianLayer {
   readonly drop?: readonly string[];
 }
 
-/** A TypeScript program and its npm packages, bundled into one file. */
+/**
+ * The Node.js that runs the build, as `/usr/local/bin/node`. Debian's own is several major versions older. A lower layer
+ * must have its libraries, which are those of the packages libatomic1 and libstdc++6.
+ */
+export interface NodeLayer {
+  readonly from: "node";
+}
+
+/** A TypeScript program and its npm packages, bundled into one file for the Node.js of a {@link NodeLayer}. */
 export interface BundleLayer {
   readonly from: "bundle";
   readonly entry: string;
   readonly to: string;
-  /** esbuild target matching the Node.js version in the image, e.g. `node18`. */
-  readonly target: string;
 }
 
 /** A layer built from explicitly listed files, directories and symlinks. */

@@ -21,8 +21,6 @@ export function checkVersions(manifests: readonly RepoFile[]): Violation[] {
       if (!/^(npm:.*@)?\d+\.\d+\.\d+/.test(version)) {
         out.push({ path: file.path, rule: "pinned", message: `${name} is "${version}"; pin it to one exact version` });
       }
-      // The images of the examples have Debian's Node, which may be too old for the newest release.
-      if (file.path.startsWith("deploy/examples/")) continue;
       const first = seen.get(name);
       if (first !== undefined && first.version !== version) {
         const message = `${name} is ${version} here and ${first.version} in ${first.path}`;

@@ -1,8 +1,8 @@
 import type { BundleLayer, DebianLayer, FilesLayer, ImageRecipe } from "../../images/recipe.ts";
 
 /**
- * Image recipes for the blog, built from Debian packages and the programs in app/. The images share the base layer and
- * the ICU layer, which is larger than the programs themselves.
+ * Image recipes for the blog, built from Debian packages and the programs in app/. All images share the base layer, and
+ * those of the programs also share Node.
  */
 
 /** The `uid:gid` that the apps run as. They must match compose.yaml. */
@@ -33,13 +33,11 @@ const layout: FilesLayer = {
 
 const base: DebianLayer = {
   from: "debian",
-  packages: ["busybox-static", "libc6", "libgcc-s1", "libstdc++6", "libssl3", "zlib1g"],
+  packages: ["busybox-static", "libatomic1", "libc6", "libgcc-s1", "libstdc++6", "libssl3", "zlib1g"],
   without: ["debconf"],
   // Drop the unused gconv (character set conversion) and Perl modules.
   drop: ["usr/lib/*/gconv/*", "usr/lib/*/perl/*"],
 };
-
-const icu: DebianLayer = { from: "debian", packages: ["libicu72"] };
 
 /** Packages that are only needed to install and configure other packages. */
 const INSTALLERS = ["debconf", "init-system-helpers", "lsb-base", "adduser", "ucf", "perl", "dpkg", "sensible-utils"];
@@ -65,21 +63,17 @@ const POSTGRES_SETTINGS = [
   "jit=off",
 ];
 
-const node: DebianLayer = { from: "debian", packages: ["nodejs"], without: INSTALLERS };
-
 const program = (name: string): BundleLayer => ({
   from: "bundle",
   entry: `app/${name}/main.ts`,
   to: `app/${name}.cjs`,
-  target: "node18",
 });
 
 const nodeImage = (name: string, tag: string, ports: readonly string[]): ImageRecipe => ({
   name: `trireme.local/blog-${name}:${tag}`,
-  layers: [layout, base, icu, node, program(name)],
+  layers: [layout, base, { from: "node" }, program(name)],
   config: {
-    // The image has no certificate store, which Debian's Node would use for a bucket behind HTTPS.
-    entrypoint: ["/usr/bin/node", "--enable-source-maps", "--use-bundled-ca", `/app/${name}.cjs`],
+    entrypoint: ["/usr/local/bin/node", "--enable-source-maps", `/app/${name}.cjs`],
     env: ["NODE_ENV=production", `VERSION=${tag}`],
     exposedPorts: ports,
     user: APP,
@@ -113,7 +107,6 @@ export const images: readonly ImageRecipe[] = [
     layers: [
       layout,
       base,
-      icu,
       postgres,
       { from: "files", copy: { [ENTRYPOINT]: "postgres/docker-entrypoint.sh" }, executable: [ENTRYPOINT] },
     ],

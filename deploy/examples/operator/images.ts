@@ -11,18 +11,17 @@ const layout: FilesLayer = {
 
 const busybox: DebianLayer = { from: "debian", packages: ["busybox-static"] };
 
-const node: DebianLayer = {
+const nodeLibraries: DebianLayer = {
   from: "debian",
-  packages: ["nodejs"],
-  without: ["debconf", "init-system-helpers", "lsb-base", "adduser", "ucf", "perl", "dpkg", "sensible-utils"],
-  drop: ["usr/lib/*/gconv/*", "usr/lib/*/perl/*"],
+  packages: ["libatomic1", "libstdc++6"],
+  drop: ["usr/lib/*/gconv/*"],
 };
 
 export const images: readonly ImageRecipe[] = [
   {
     name: "trireme.local/website-operator:1",
-    layers: [layout, node, { from: "bundle", entry: "app/main.ts", to: "app/main.cjs", target: "node18" }],
-    config: { entrypoint: ["/usr/bin/node", "--enable-source-maps", "/app/main.cjs"], user: USER },
+    layers: [layout, nodeLibraries, { from: "node" }, { from: "bundle", entry: "app/main.ts", to: "app/main.cjs" }],
+    config: { entrypoint: ["/usr/local/bin/node", "--enable-source-maps", "/app/main.cjs"], user: USER },
   },
   {
     name: "trireme.local/website:1",

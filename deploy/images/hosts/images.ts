@@ -1,6 +1,6 @@
 import { relative } from "node:path";
 import { pinnedRuntime, runtimeFiles } from "@trireme/machine";
-import type { DebianLayer, FilesLayer, ImageRecipe, LayerRecipe } from "../recipe.ts";
+import type { DebianLayer, FilesLayer, ImageRecipe, LayerRecipe, NodeLayer } from "../recipe.ts";
 
 /**
  * Images for running servers and nodes as containers. The base image is built from Debian packages and can be replaced
@@ -120,13 +120,7 @@ const alternatives: FilesLayer = {
   ),
 };
 
-/** Returns a layer with a copy of the Node.js binary running this build. */
-const nodeFor = (folder: string): FilesLayer => ({
-  from: "files",
-  copy: { "usr/local/bin/node": relative(folder, process.execPath) },
-  executable: ["usr/local/bin/node"],
-});
-const node = nodeFor(import.meta.dirname);
+const node: NodeLayer = { from: "node" };
 
 /** Returns the `copy` entries for the named bundles, the supervisor and the CLI. */
 const bundlesOf = (names: readonly string[]): Readonly<Record<string, string>> =>
@@ -183,10 +177,17 @@ const healthcheck = {
 /** Data directory for a server or node. */
 const DATA = "/var/lib/trireme";
 
-/** Returns the layers with Debian's programs for both servers and nodes, without Trireme, for a recipe in `folder`. */
-export function programLayers(folder: string): LayerRecipe[] {
-  return [layout, base, nodeFor(folder), common, serverPackages, nodePackages, runtimePackages, alternatives];
-}
+/** The layers with Debian's programs for both servers and nodes, without Trireme. */
+export const programLayers: readonly LayerRecipe[] = [
+  layout,
+  base,
+  node,
+  common,
+  serverPackages,
+  nodePackages,
+  runtimePackages,
+  alternatives,
+];
 
 export const images: readonly ImageRecipe[] = [
   { name: BASE, layers: [layout, base], config: { entrypoint: ["/bin/sh"] } },

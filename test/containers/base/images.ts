@@ -11,7 +11,7 @@ export const images: readonly ImageRecipe[] = [
   {
     name: BASE_IMAGE,
     layers: [
-      ...programLayers(import.meta.dirname),
+      ...programLayers,
       {
         from: "debian",
         packages: ["bash", "ca-certificates", "coreutils", "dash", "e2fsprogs", "perl-base", "rsync", "slirp4netns"],

@@ -34,7 +34,7 @@ export async function startAdapter(namespace: string, image: string): Promise<vo
   const metadata = { name: "adapter", namespace };
   const labels = { app: "adapter" };
   const env = [{ name: "CONFIG", value: JSON.stringify(config) }];
-  const containers = [{ name: "c", image, command: ["/usr/bin/node", "-e", PROGRAM], env }];
+  const containers = [{ name: "c", image, command: ["/usr/local/bin/node", "-e", PROGRAM], env }];
   const template = { metadata: { labels }, spec: { containers, terminationGracePeriodSeconds: 0 } };
   const items = [
     { apiVersion: "apps/v1", kind: "Deployment", metadata, spec: { selector: { matchLabels: labels }, template } },

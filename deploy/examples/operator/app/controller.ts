@@ -38,7 +38,7 @@ export class WebsiteController {
     this.custom = config.makeApiClient(CustomObjectsApi);
     const apps = config.makeApiClient(AppsV1Api);
     this.websites = makeInformer<Website>(config, `/apis/${API_VERSION}/websites`, () =>
-      this.custom.listCustomObjectForAllNamespaces({ group: GROUP, version: "v1", plural: "websites" }),
+      this.custom.listCustomObjectForAllNamespaces({ group: GROUP, version: "v1", resourcePlural: "websites" }),
     );
     this.deployments = makeInformer<V1Deployment>(
       config,

@@ -10,7 +10,7 @@ export const images: readonly ImageRecipe[] = [
   {
     name: "trireme.local/knex:1",
     layers: [...withNode, { from: "files", copy: { "app/node_modules": modules } }],
-    config: { entrypoint: [], env: ["PATH=/usr/bin"] },
+    config: { entrypoint: [], env: ["PATH=/usr/local/bin:/usr/bin"] },
   },
   {
     name: "trireme.local/alembic:1",

@@ -1,5 +1,5 @@
 /** The places that hold uploads: a folder that all backends share, and an S3 bucket. */
-import { randomUUID, webcrypto } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { open, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { AwsClient } from "aws4fetch";
@@ -53,8 +53,6 @@ async function sync(path: string): Promise<void> {
 
 /** `url` includes the name of the bucket. */
 function bucketStore(url: string): Store {
-  // The client needs this global, which Node 18 lacks.
-  globalThis.crypto ??= webcrypto as typeof crypto;
   const client = new AwsClient({
     service: "s3",
     region: setting("AWS_REGION"),

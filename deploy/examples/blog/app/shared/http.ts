@@ -89,9 +89,5 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
 
 /** Stops accepting connections and waits for running requests. */
 export function closeServer(server: Server): Promise<void> {
-  return new Promise((resolve) => {
-    server.close(() => resolve());
-    // Node 18 does not close idle connections by itself.
-    server.closeIdleConnections();
-  });
+  return new Promise((resolve) => server.close(() => resolve()));
 }

@@ -30,6 +30,8 @@ export function openQueue(): Queue {
     disableOfflineQueue: true,
     // The client ignores errors of this handshake, and would then report a closed connection as ready for ever.
     disableClientInfo: true,
+    // The newer protocol adds another such handshake, and nothing that a queue needs.
+    RESP: 2,
   });
   let lastError = "";
   client.on("error", (error: unknown) => {
