@@ -17,7 +17,7 @@ import {
   applyChanges,
   describeChange,
   planChanges,
-  portOf,
+  apiWithManifests,
 } from "../../services/cli/src/kubectl/manifests/apply.ts";
 import { parseManifests } from "../../services/cli/src/kubectl/manifests/parse.ts";
 import { resolveManifests } from "../../services/cli/src/kubectl/manifests/resolve.ts";
@@ -130,7 +130,12 @@ it("checks the objects of a new project, and the manifests beside it", async () 
   const deployed = await readDeployed(current, "shop");
   const planOf = (client: ApiClient, port: number) => {
     const version = { name: "shop", inactive: [], objects: [namespace, service(port)] };
-    return planRelease(portOf(client), { deployed, version, spec: {}, problems: [] } as unknown as ReleaseRequest);
+    return planRelease(apiWithManifests(client), {
+      deployed,
+      version,
+      spec: {},
+      problems: [],
+    } as unknown as ReleaseRequest);
   };
   expect((await planOf(current, 80_000)).obstacles).toEqual([expect.stringContaining("spec.ports[0].port")]);
   for (const client of [current, oneByOne]) {

@@ -133,7 +133,7 @@ function routedSites({ metadata: { annotations = {} }, spec }: Ingress): Site[] 
 }
 
 /** Returns the port of a pod, or of a template, that a site leads to. Undefined if the site does not lead there. */
-export function portOf({ backend, port }: Site, template: PodTemplateSpec): number | undefined {
+export function podPortOfSite({ backend, port }: Site, template: PodTemplateSpec): number | undefined {
   const { selector = {}, ports = [] } = backend?.spec ?? {};
   const keys = Object.keys(selector);
   const labels = selectableLabelsOf(template);
@@ -148,7 +148,7 @@ export const isUp = ({ metadata, status }: Pod): boolean =>
 
 /** Returns the request that a pod receives if a visitor opens `path` of a site. */
 function probeOf(site: Site, pod: Pod, path: string): Probe | undefined {
-  const port = portOf(site, pod);
+  const port = podPortOfSite(site, pod);
   if (port === undefined || !schemeOf(port).startsWith("http")) return undefined;
   const rest = path.slice(site.path.length).replace(/^\//, "");
   const own = site.rewrite?.replace(/\$\d/, () => rest) ?? path;

@@ -9,7 +9,7 @@ import {
   WARM_UP_SECONDS,
 } from "@trireme/contracts";
 import { type Dependents, type Role, jobFailure, serviceState } from "./service-state.ts";
-import { isRunning } from "./states/table.ts";
+import { isServiceRunning } from "./states/table.ts";
 
 describe("serviceState", () => {
   const template = (image: string, labels = {}) => ({ metadata: { labels }, spec: { containers: [{ image }] } });
@@ -269,6 +269,6 @@ describe("a database with standbys", () => {
   ])("is %s", (expected, members, mayLackStandby = false) => {
     const state = stateOf(members, { mayLackStandby });
     expect(`${state.phase} / ${state.status}`).toBe(expected);
-    expect(isRunning(state)).toBe(state.phase === "ready");
+    expect(isServiceRunning(state)).toBe(state.phase === "ready");
   });
 });

@@ -1,7 +1,7 @@
 import { type JsonObject, type Shape, isObject, jsonEqual } from "@trireme/api";
 import { ownValue } from "@trireme/base";
 import { childrenOf, fieldElement } from "./field-set.ts";
-import { type FieldTree, LEAF, nodeOf } from "./field-tree.ts";
+import { type FieldTree, LEAF, fieldTreeNode } from "./field-tree.ts";
 
 /** Fields that differ between two objects. */
 export interface Difference {
@@ -73,6 +73,6 @@ class Pairs {
 
   /** The arguments determine whether the parent itself is in each tree. */
   nodes(isChanged: boolean, isRemoved: boolean): NodePair {
-    return { changed: nodeOf(isChanged, this.changed), removed: nodeOf(isRemoved, this.removed) };
+    return { changed: fieldTreeNode(isChanged, this.changed), removed: fieldTreeNode(isRemoved, this.removed) };
   }
 }

@@ -1,6 +1,6 @@
 import { type Field, type JsonObject, type Message, type Presence, type Shape, isObject, shorten } from "@trireme/api";
 import { TriremeError, ownValue, parseJson } from "@trireme/base";
-import { type FieldTree, LEAF, isEmpty, nodeOf } from "./field-tree.ts";
+import { type FieldTree, LEAF, isEmpty, fieldTreeNode } from "./field-tree.ts";
 
 /**
  * Field path elements, as in sigs.k8s.io/structured-merge-diff `fieldpath`: `f:spec` selects a field or map entry,
@@ -77,7 +77,7 @@ function appliedNode(shape: Shape, value: unknown, isElement: boolean): FieldTre
     const node = appliedNode(child, item, shape.type !== "object" || shape.isMap);
     if (node !== undefined) children[element] = node;
   }
-  return nodeOf(isElement, children);
+  return fieldTreeNode(isElement, children);
 }
 
 /** Throws BadRequest if a keyed list contains two elements with the same key. */

@@ -49,7 +49,7 @@ function unionOfNodes(a: FieldTree, b: FieldTree): FieldTree | undefined {
     const right = childOf(b, element)!;
     children[element] = left === undefined ? right : unionOfNodes(left, right);
   }
-  return nodeOf(isMember(a) || isMember(b), children);
+  return fieldTreeNode(isMember(a) || isMember(b), children);
 }
 
 /** Returns the fields in `a` that are not in `b`. Linear in the size of `a`. */
@@ -66,7 +66,7 @@ function nodeDifference(a: FieldTree, b: FieldTree): FieldTree | undefined {
     const rest = right === undefined ? left : nodeDifference(left, right);
     if (rest !== undefined) children[element] = rest;
   }
-  return nodeOf(isMember(a) && !isMember(b), children);
+  return fieldTreeNode(isMember(a) && !isMember(b), children);
 }
 
 /** Returns the fields that are in both `a` and `b`. Linear in the size of `a`. */
@@ -81,11 +81,11 @@ function intersectionOfNodes(a: FieldTree, b: FieldTree): FieldTree | undefined 
     const both = right === undefined ? undefined : intersectionOfNodes(childOf(a, element)!, right);
     if (both !== undefined) children[element] = both;
   }
-  return nodeOf(isMember(a) && isMember(b), children);
+  return fieldTreeNode(isMember(a) && isMember(b), children);
 }
 
 /** Builds a node, mutating `children`. Returns undefined if there are no children and `isMember` is false. */
-export function nodeOf(isMember: boolean, children: JsonObject): FieldTree | undefined {
+export function fieldTreeNode(isMember: boolean, children: JsonObject): FieldTree | undefined {
   delete children[SELF];
   if (isEmpty(children)) return isMember ? LEAF : undefined;
   if (isMember) children[SELF] = LEAF;

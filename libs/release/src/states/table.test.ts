@@ -6,7 +6,7 @@ import {
   inState,
   isCompleted,
   isProbing,
-  isRunning,
+  isServiceRunning,
   meaningOf,
   stopMsOf,
 } from "./table.ts";
@@ -103,7 +103,7 @@ it("proposes a host name if a site may need one", () => {
 });
 
 it.each([
-  [isRunning, ["Running", "ShortOfRoom", "LacksStandby", "UpdateDeferred"]],
+  [isServiceRunning, ["Running", "ShortOfRoom", "LacksStandby", "UpdateDeferred"]],
   [isCompleted, ["Completed"]],
   [isProbing, ["Probing", "ElectingPrimary", "SiteSilent"]],
 ])("%o holds for %j", (holds, names) => {

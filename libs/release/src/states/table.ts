@@ -299,7 +299,7 @@ export function inState(traits: Traits, named: NamedState): ServiceState {
 export const uncovered = (state: NamedState): NamedState => ("covered" in state ? uncovered(state.covered) : state);
 
 /** Whether a service is ready, and has neither completed nor been stopped. */
-export function isRunning({ type }: NamedState): boolean {
+export function isServiceRunning({ type }: NamedState): boolean {
   return type === "Running" || type === "ShortOfRoom" || type === "LacksStandby" || type === "UpdateDeferred";
 }
 

@@ -11,7 +11,7 @@ import { CachedPolicies } from "./rbac/cached-policies.ts";
 import type { PolicySource, Resolved } from "./rbac/policies.ts";
 import { revocationReason } from "./node/host-records.ts";
 import { ALL, ruleAllows, ruleAllowsChanges, ruleAllowsPath } from "./rbac/rules.ts";
-import { type User, nodeOf } from "../request/user.ts";
+import { type User, nodeNameOfUser } from "../request/user.ts";
 
 /** Superuser group. It bypasses RBAC, so that administrators cannot lock themselves out. */
 export const MASTERS = "system:masters";
@@ -57,7 +57,7 @@ export class Authorizer {
     const removed = revocationReason(this.cache, user);
     if (removed !== undefined) return this.refusal([removed]);
     if (user.member && isAllowedToMember(user.member, attributes)) return { allowed: true };
-    const node = nodeOf(user);
+    const node = nodeNameOfUser(user);
     const asNode = node === undefined ? undefined : authorizeNode(this.graph, node, attributes);
     if (asNode?.allowed === true) return asNode;
     const { rules, errors } = this.grantedTo(user, attributes.namespace ?? "");
@@ -85,7 +85,7 @@ export class Authorizer {
   rulesOf(user: User, namespace: string): RulesOfUser {
     if (user.groups.includes(MASTERS)) return { rules: EVERYTHING, errors: [] };
     const resolved = this.grantedTo(user, namespace);
-    if (nodeOf(user) === undefined) return resolved;
+    if (nodeNameOfUser(user) === undefined) return resolved;
     return { ...resolved, incomplete: "node authorizer does not support user rule resolution" };
   }
 

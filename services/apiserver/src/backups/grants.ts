@@ -14,7 +14,7 @@ import {
 import type { Logger } from "@trireme/telemetry";
 import { sendJson } from "../http/exchange.ts";
 import { type Route, anyUser, post } from "../http/routes.ts";
-import { type User, nodeOf } from "../request/user.ts";
+import { type User, nodeNameOfUser } from "../request/user.ts";
 import type { Grant } from "./gateway/gateway.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
 
@@ -84,7 +84,7 @@ export class OffSiteGrants {
 
   private async accessOf(user: User, claim: string): Promise<Grant["access"] | undefined> {
     const { cache, pipeline } = this.options;
-    const node = nodeOf(user);
+    const node = nodeNameOfUser(user);
     if (node === undefined) return undefined;
     // Each node may list volumes, unless its certificate is revoked.
     await pipeline.access.authorizeAttributes({ user }, { group: "", verb: "list", resource: "persistentvolumes" });

@@ -20,7 +20,7 @@ import { sendJson } from "../http/exchange.ts";
 import { type Authorize, type Route, get } from "../http/routes.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import type { ObjectStore } from "../registry/object-store.ts";
-import { APISERVER, nodeOf } from "../request/user.ts";
+import { APISERVER, nodeNameOfUser } from "../request/user.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
 /** The Secret from which the passwords of all repositories on nodes are derived. No node can read it. */
@@ -48,7 +48,7 @@ export async function passwordOf({ objects, pipeline }: PasswordParts, path: str
 export function passwordRoute(parts: PasswordParts): Route {
   const { cache, pipeline } = parts;
   const authorize: Authorize = async ({ caller: { user }, query }) => {
-    const node = nodeOf(user);
+    const node = nodeNameOfUser(user);
     const path = query.get("path") ?? "";
     const owners = node === undefined ? [] : ownersOnNode(node, volumesIn(cache), namespacesIn(cache));
     const isOwn = isPeerPath(path) && owners.some((owner) => mayRestoreFrom(owner, path));

@@ -3,7 +3,7 @@ import { qualifiedResource } from "@trireme/history";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { ruleAllows } from "../auth/rbac/rules.ts";
 import type { Attributes } from "../request/policy.ts";
-import { type User, nodeOf } from "../request/user.ts";
+import { type User, nodeNameOfUser } from "../request/user.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { formerRules } from "./former-rules.ts";
 import type { Row } from "./records.ts";
@@ -78,7 +78,7 @@ export class Reader {
 
   private may(verb: string, namespace: string, resource: string, name?: string): boolean {
     // A node's permissions follow from the pods that it runs now, and do not extend to the past.
-    if (nodeOf(this.user) !== undefined) return false;
+    if (nodeNameOfUser(this.user) !== undefined) return false;
     const decide = (): boolean =>
       this.authorizer.authorize(this.user, attributesOf(verb, namespace, resource, name)).allowed;
     return name === undefined ? this.once(`${verb}/${namespace}/${resource}`, decide) : decide();

@@ -23,7 +23,7 @@ import { USERS_NAMESPACE } from "@trireme/contracts";
 import { API_AUDIENCES, BOUND_KINDS, type TokenAuthority } from "../auth/tokens/token-authority.ts";
 import type { TokenSubject } from "../auth/tokens/claims.ts";
 import { forbidden } from "../registry/errors.ts";
-import { type User, nodeOf } from "../request/user.ts";
+import { type User, nodeNameOfUser } from "../request/user.ts";
 import { adoptPath } from "../registry/metadata.ts";
 import type { Caller, NamedTarget, WriteOptions, Written } from "../request/request.ts";
 
@@ -55,7 +55,7 @@ export async function createToken(
   const account = await read(target);
   if (account === undefined) throw notFound(target.resource, target.name);
   const bound = await boundObjects(read, user, target, spec.boundObjectRef);
-  if (nodeOf(user) !== undefined) await checkAudiences(read, target, bound.pod!.name, audiences);
+  if (nodeNameOfUser(user) !== undefined) await checkAudiences(read, target, bound.pod!.name, audiences);
   const subject: TokenSubject = {
     namespace: target.namespace!,
     serviceaccount: { name: target.name, uid: account.metadata.uid! },
@@ -104,7 +104,7 @@ async function boundObjects(
   target: NamedTarget,
   ref: TokenRequestSpec["boundObjectRef"],
 ): Promise<Partial<TokenSubject>> {
-  const node = nodeOf(user);
+  const node = nodeNameOfUser(user);
   if (ref === undefined) {
     if (node !== undefined) throw nodeForbidden(target, "node requested token not bound to a pod");
     return {};

@@ -1,7 +1,7 @@
 import type { KubeObject, Pod, Resource } from "@trireme/api";
 import { PODS_WITH_ADDRESS, addressView, otherNodesSelector, peerView } from "@trireme/contracts";
 import { type StoredEvent, StoredObject } from "../request/stored-object.ts";
-import { type User, nodeOf } from "../request/user.ts";
+import { type User, nodeNameOfUser } from "../request/user.ts";
 import { sameObject } from "./equality.ts";
 
 /** Transforms the objects that a caller reads. */
@@ -37,7 +37,7 @@ export function viewFor(
   { group, resource }: Resource,
   fieldSelector: string | undefined,
 ): View | undefined {
-  const node = nodeOf(user);
+  const node = nodeNameOfUser(user);
   if (group !== "" || node === undefined) return undefined;
   if (resource === "pods" && fieldSelector === PODS_WITH_ADDRESS) return addressesOnly;
   return resource === "nodes" && fieldSelector === otherNodesSelector(node) ? peerOnly : undefined;
@@ -45,6 +45,6 @@ export function viewFor(
 
 /** Returns the part of a single object that the caller may read. */
 export function visibleTo(user: User, { group, resource }: Resource, state: StoredObject): StoredObject {
-  const node = group === "" && resource === "pods" ? nodeOf(user) : undefined;
+  const node = group === "" && resource === "pods" ? nodeNameOfUser(user) : undefined;
   return node === undefined || (state.object as Pod).spec.nodeName === node ? state : addressesOnly(state);
 }

@@ -59,7 +59,7 @@ export const APISERVER: User = { name: "system:apiserver", groups: ["system:mast
 export const PROXY_USER = "system:trireme-aggregator";
 
 /** Returns the node name if the user is a node agent, otherwise undefined. */
-export function nodeOf(user: User): string | undefined {
+export function nodeNameOfUser(user: User): string | undefined {
   const prefix = "system:node:";
   if (!user.groups.includes("system:nodes") || !user.name.startsWith(prefix)) return undefined;
   return user.name.slice(prefix.length);

@@ -11,7 +11,7 @@ import { type Role, roleOf } from "./access.ts";
 import { timeToLive } from "./lease.ts";
 import type { Requests } from "./requests.ts";
 import type { SessionActivity } from "./session-activity.ts";
-import { statusOf, toServiceError } from "./status.ts";
+import { grpcCodeOf, toServiceError } from "./status.ts";
 import type { StreamCounter } from "./unary.ts";
 
 /** Maximum number of in-flight requests per session. The stream is paused at this limit. */
@@ -91,7 +91,7 @@ class Session {
       response = await this.run(request);
     } catch (thrown) {
       const error = errorFrom(thrown);
-      const value = { code: statusOf(error), message: error.message, unknownOutcome: error.code === "Unknown" };
+      const value = { code: grpcCodeOf(error), message: error.message, unknownOutcome: error.code === "Unknown" };
       response = { $case: "error", value };
     }
     this.inFlight -= 1;

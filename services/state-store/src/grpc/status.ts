@@ -49,12 +49,12 @@ const BY_CODE: Partial<Record<ErrorCode, status>> = {
   TooManyRequests: status.RESOURCE_EXHAUSTED,
 };
 
-export function statusOf(error: TriremeError): status {
+export function grpcCodeOf(error: TriremeError): status {
   return BY_TEXT.get(error.message) ?? BY_CODE[error.code] ?? status.INTERNAL;
 }
 
 /** Converts an error for grpc-js. */
 export function toServiceError(thrown: unknown): { code: status; details: string } {
   const error = errorFrom(thrown);
-  return { code: statusOf(error), details: error.message };
+  return { code: grpcCodeOf(error), details: error.message };
 }

@@ -25,7 +25,7 @@ import {
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
-import { type User, nodeOf } from "../../request/user.ts";
+import { type User, nodeNameOfUser } from "../../request/user.ts";
 import type { AdmissionPlugin } from "../plugin.ts";
 
 /** Labels under kubernetes.io that a node may set on itself. */
@@ -53,15 +53,16 @@ const RESTRICTED_DOMAIN = "node-restriction.kubernetes.io";
  */
 export const nodeRestriction: AdmissionPlugin = {
   name: "NodeRestriction",
-  appliesTo: ({ resource, user }) => nodeOf(user) !== undefined || groupResource(resource) === "nodes",
+  appliesTo: ({ resource, user }) => nodeNameOfUser(user) !== undefined || groupResource(resource) === "nodes",
   checkAccess(user, resource, stored) {
-    if (nodeOf(user) !== undefined && groupResource(resource) === "pods") restrictNode(user, resource, stored, stored);
+    if (nodeNameOfUser(user) !== undefined && groupResource(resource) === "pods")
+      restrictNode(user, resource, stored, stored);
   },
   mutate: ({ object, subresource, user }) =>
-    nodeOf(user) === undefined && subresource === "status" ? withProvidedAddress(object as Node) : object,
+    nodeNameOfUser(user) === undefined && subresource === "status" ? withProvidedAddress(object as Node) : object,
   validate({ user, resource, object, old, cluster }) {
     restrictNode(user, resource, object, old);
-    if (nodeOf(user) === undefined || groupResource(resource) !== "nodes") return [];
+    if (nodeNameOfUser(user) === undefined || groupResource(resource) !== "nodes") return [];
     const taken = changedLabels(object, old).find((key) => isOfOtherNode(cluster, object, key));
     if (taken === undefined) return [];
     const reason = `the label ${taken} selects other nodes; only an administrator can change it`;
@@ -77,7 +78,7 @@ export function restrictNode(
   next: KubeObject | undefined,
   current: KubeObject | undefined,
 ): undefined {
-  const node = nodeOf(user);
+  const node = nodeNameOfUser(user);
   const reason = node === undefined ? keyRefusal(resource, next, current) : refusalOf(node, resource, next, current);
   if (reason !== undefined) throw forbidden(resource, (next ?? current)!.metadata.name, reason);
 }

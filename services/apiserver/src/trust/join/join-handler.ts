@@ -24,7 +24,7 @@ import {
   readSharedFolder,
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
-import { HOST_ID, type User, nodeOf } from "../../request/user.ts";
+import { HOST_ID, type User, nodeNameOfUser } from "../../request/user.ts";
 import type { ApiserverConfig } from "../../config.ts";
 import { parseBody } from "../../http/body.ts";
 import { type Route, get, post } from "../../http/routes.ts";
@@ -117,7 +117,7 @@ export class JoinHandler {
     // The old CA may be stolen. Agents respond to this status with their host key.
     if (readAdmittedHosts(config.pkiDir) !== undefined)
       throw new TriremeError("Unauthorized", "during a rotation of all keys, a node must renew with its host key");
-    const name = nodeOf(user);
+    const name = nodeNameOfUser(user);
     const hostId = user.extra?.[HOST_ID]?.[0];
     if (name === undefined || hostId === undefined) {
       throw new TriremeError("Forbidden", `User "${user.name}" is not a node of this cluster`);

@@ -4,7 +4,7 @@ import { Command } from "commander";
 import { cliError } from "../../shared/errors/problem.ts";
 import { requireControl } from "../../lab/local/guards.ts";
 import { readCluster } from "../../lab/local/state.ts";
-import { statusOf } from "../../lab/local/status.ts";
+import { localClusterStatus } from "../../lab/local/status.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { type ClusterOption, count, withCluster } from "../options/cluster-option.ts";
 
@@ -33,7 +33,7 @@ export function profileCommand(): Command {
 
 /** Resolves `HOST/PROCESS`. Without a host, selects the first one that runs the process. */
 function pidOf(cluster: string, name: string): number {
-  const { servers, nodes } = statusOf(readCluster(cluster), { leaders: new Set(), elections: {} });
+  const { servers, nodes } = localClusterStatus(readCluster(cluster), { leaders: new Set(), elections: {} });
   const running = [...servers, ...nodes].flatMap((host) =>
     Object.entries(host.pids).flatMap(([process, pid]) =>
       pid !== null && PROFILED.includes(process) ? [{ process, path: `${host.name}/${process}`, pid }] : [],

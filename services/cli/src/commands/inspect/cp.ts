@@ -6,7 +6,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { printNote } from "../../kubectl/objects/output.ts";
 import { type Target, findResource, podsOf, resolveOne } from "../../kubectl/objects/resolve.ts";
 import { type Scope, narrowed } from "../../kubectl/objects/scope.ts";
-import { type ContainerOptions, chooseContainer, isRunning } from "../../kubectl/pods/containers.ts";
+import { type ContainerOptions, chooseContainer, isRunningReplica } from "../../kubectl/pods/containers.ts";
 import { download, upload } from "../../kubectl/pods/copy.ts";
 import { copyFromBackup } from "../../projects/volumes/from-backup.ts";
 import { withClient } from "../options/access-options.ts";
@@ -55,7 +55,7 @@ export function cpCommand(): Command {
         const first = await chooseContainer(client, target, options);
         if (from !== null) return download(client, first, path, destination, { followLink: options.followLink });
         const isSingle = options.index !== undefined || target.resource === PODS || isMember(first.pod);
-        const pods = isSingle ? [first.pod] : (await podsOf(client, target)).filter(isRunning);
+        const pods = isSingle ? [first.pod] : (await podsOf(client, target)).filter(isRunningReplica);
         for (const pod of pods) await upload(client, { ...first, pod }, source, path);
         if (pods.length > 1) printNote(`Copied to ${pods.length} pods.`);
       });

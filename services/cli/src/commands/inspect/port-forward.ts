@@ -3,7 +3,7 @@ import { Command } from "commander";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { resolveOne } from "../../kubectl/objects/resolve.ts";
 import { choosePod } from "../../kubectl/pods/containers.ts";
-import { forwardPort, parseMapping, portOf } from "../../kubectl/pods/port-forward.ts";
+import { forwardPort, parseMapping, resolvePodPort } from "../../kubectl/pods/port-forward.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 export function portForwardCommand(): Command {
@@ -21,7 +21,7 @@ export function portForwardCommand(): Command {
         for (const address of options.address.split(",").map((text) => text.replace(/^(?:localhost)?$/, "127.0.0.1"))) {
           const local = await forwardPort(scope.client, target, pod, mapping, address);
           printLine(
-            `Forwarding from ${isIPv6(address) ? `[${address}]` : address}:${local} -> ${portOf(pod, mapping.remote)}`,
+            `Forwarding from ${isIPv6(address) ? `[${address}]` : address}:${local} -> ${resolvePodPort(pod, mapping.remote)}`,
           );
         }
       }

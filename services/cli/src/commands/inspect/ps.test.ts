@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { expect, it } from "vitest";
-import { statusOf, withoutPast } from "./ps.ts";
+import { describePodStatus, withoutPast } from "./ps.ts";
 
 it("lists a failed run of a schedule only until the next run, and a failed task always", () => {
   const pods = [
@@ -22,5 +22,5 @@ it("says that a pod at a scheduling gate waits", () => {
     phase: "Pending",
     conditions: [{ type: "PodScheduled", status: "False", reason: "SchedulingGated" }],
   };
-  expect(statusOf({ metadata: { name: "web" }, spec: { containers: [] }, status })).toBe("Waiting");
+  expect(describePodStatus({ metadata: { name: "web" }, spec: { containers: [] }, status })).toBe("Waiting");
 });

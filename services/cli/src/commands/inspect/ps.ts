@@ -47,7 +47,7 @@ import {
   needsNamespaceColumn,
   requireProject,
 } from "../../kubectl/objects/scope.ts";
-import { isRunning } from "../../kubectl/pods/containers.ts";
+import { isRunningReplica } from "../../kubectl/pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface PsOptions extends ScopeOptions, OutputOptions {
@@ -165,7 +165,7 @@ function tableOf(
       .flatMap((one) => one.ports ?? [])
       .map((port) => `${port.containerPort}/${port.protocol?.toLowerCase()}`);
     const images = wide ? [spec.containers.map(({ image }) => image).join(",")] : [];
-    const cells = cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), statusOf(pod));
+    const cells = cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), describePodStatus(pod));
     if (isOnLostNode(pod)) cells[titles.indexOf("READY")] = `0/${spec.containers.length}`;
     return [
       metadata.namespace ?? "",
@@ -173,7 +173,7 @@ function tableOf(
       servicesOf(pod).join(),
       ...state(cells),
       ...images,
-      (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
+      (isRunningReplica(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
     ];
   });
   const header = ["PROJECT", "NAME", "SERVICE", ...state(titles), ...(wide ? ["IMAGE"] : []), "PORTS"];
@@ -193,12 +193,12 @@ function scheduleStatus(cronJob: CronJob): string {
   return `Scheduled (${cronJob.spec.schedule}), ${describeNextRun(cronJob, Date.now())}`;
 }
 
-export function statusOf(pod: Pod): string {
+export function describePodStatus(pod: Pod): string {
   // The states of its containers are the last ones that the node has reported.
   if (isOnLostNode(pod)) return `Unknown (${pod.spec.nodeName} is down)`;
   const { outcome } = summarizePod(pod);
   if (outcome === "SchedulingGated") return "Waiting";
-  if (!isMember(pod) || !isRunning(pod)) return outcome;
+  if (!isMember(pod) || !isRunningReplica(pod)) return outcome;
   if (isPrimary(pod)) return `${outcome} (primary)`;
   return isPodReady(pod) ? `${outcome} (standby)` : isCopying(pod) ? `${outcome} (copying)` : outcome;
 }

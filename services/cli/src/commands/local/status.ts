@@ -17,10 +17,10 @@ import { adminAccess } from "../../lab/local/api.ts";
 import type { ClusterPlan, HostPlan } from "../../lab/local/cluster-plan.ts";
 import { observe } from "../../lab/local/observe.ts";
 import { findCluster, readCluster } from "../../lab/local/state.ts";
-import { type ClusterStatus, statusOf } from "../../lab/local/status.ts";
+import { type ClusterStatus, localClusterStatus } from "../../lab/local/status.ts";
 import { type Machine, formatMachines, readProjects } from "./overview.ts";
 import { formatSafeguards, safeguardLines } from "./safeguards.ts";
-import { isRunning, localVerdict } from "./verdict.ts";
+import { isHostRunning, localVerdict } from "./verdict.ts";
 import { budgetWarnings } from "../../admin/users/budget.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
@@ -67,7 +67,7 @@ export function statusCommand(): Command {
         isJson ? observeActors(plan) : [],
         localHealth(plan, isJson),
       ]);
-      const status = statusOf(plan, observed);
+      const status = localClusterStatus(plan, observed);
       return print(health, { ...status, actors }, isVerbose() ? describe(status) : localMachines(status, health));
     }
     // Before the request, which fails if the damage has stopped the API.
@@ -132,7 +132,7 @@ async function withDetails(
 }
 
 async function localHealth(plan: ClusterPlan, isJson: boolean): Promise<Health> {
-  if (!plan.hosts.some(isRunning)) {
+  if (!plan.hosts.some(isHostRunning)) {
     const summary = `cluster ${plan.name} does not run; \`tri up\` starts it`;
     return { verdict: { state: "Stopped", summary, problems: [] } };
   }
@@ -143,7 +143,7 @@ async function localHealth(plan: ClusterPlan, isJson: boolean): Promise<Health> 
     const { nodes, servers } = await readApiStatus(client);
     // A server that is down leaves the endpoints of the API.
     const ready = ({ address }: HostPlan): boolean => servers.some((it) => it.ready && it.address === address);
-    const machines = plan.servers.map((it) => ({ ...it, ready: isRunning(it) && ready(it) }));
+    const machines = plan.servers.map((it) => ({ ...it, ready: isHostRunning(it) && ready(it) }));
     return { ...(await withDetails(client, verdict, machines)), nodes };
   } catch (thrown) {
     return { verdict: unknownVerdict(errorFrom(thrown).message) };

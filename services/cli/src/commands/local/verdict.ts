@@ -9,7 +9,7 @@ import { hostPid } from "../../lab/local/keeper.ts";
 /** How long the API of a local cluster may take to respond. */
 const API_TIMEOUT_MS = 5_000;
 
-export const isRunning = (host: HostPlan): boolean => hostPid(host, "supervisor") !== undefined;
+export const isHostRunning = (host: HostPlan): boolean => hostPid(host, "supervisor") !== undefined;
 
 /** Returns the verdict of a local cluster, with the commands of its hosts as the fixes for servers. */
 export async function localVerdict(plan: ClusterPlan): Promise<Verdict> {
@@ -24,7 +24,7 @@ export async function localVerdict(plan: ClusterPlan): Promise<Verdict> {
 /** Requests the cause from the servers themselves, since the balancer forwards nothing to one that is not ready. */
 async function outageOf(plan: ClusterPlan): Promise<Verdict> {
   const members = plan.servers.filter(({ dir }) => isMember(dir));
-  const running = members.filter(isRunning).map(({ address }) => `${address}:${PORTS.https}`);
+  const running = members.filter(isHostRunning).map(({ address }) => `${address}:${PORTS.https}`);
   if (running.length > 0) {
     const { client } = adminAccess(plan, running);
     const outage = await readOutage(client).finally(() => client.close());
@@ -46,7 +46,7 @@ function fixOf(plan: ClusterPlan, problem: Problem): string | undefined {
     : problem.id === "cluster/majority"
       ? plan.servers.filter(({ dir }) => isMember(dir))
       : [];
-  const stopped = affected.filter((one) => !isRunning(one)).map(({ name }) => name);
+  const stopped = affected.filter((one) => !isHostRunning(one)).map(({ name }) => name);
   if (stopped.length > 0) return `tri local start ${stopped.join(" ")} --cluster ${plan.name}`;
   return host && doctorOn(plan, host);
 }

@@ -32,7 +32,7 @@ export function retrying<T>(requests: () => Promise<T>): Promise<T> {
 const APPLY_TIMEOUT_MS = 65_000;
 
 /** Returns the port of shared code, with the apply of whole manifests. */
-export function portOf(client: ApiClient): Api {
+export function apiWithManifests(client: ApiClient): Api {
   return {
     resource: (resource, namespace) => client.resource(resource, namespace),
     applyManifest: (body, query) =>
@@ -53,7 +53,7 @@ async function send(
   let outcomes: ObjectOutcome[] = [];
   try {
     await retrying(async () => {
-      const latest = await applyManifest(portOf(client), all, dryRun);
+      const latest = await applyManifest(apiWithManifests(client), all, dryRun);
       outcomes = latest.map((one, i) => (one.result || one.error || !outcomes[i]?.result ? one : outcomes[i]));
       for (const { error } of latest) if (hasCode(error, TRANSIENT)) throw error;
     });

@@ -32,7 +32,7 @@ export function defaultContainer({ metadata, spec }: PodTemplateSpec): string {
 }
 
 /** Returns whether a pod is a running replica. */
-export function isRunning({ metadata, spec, status }: Pod): boolean {
+export function isRunningReplica({ metadata, spec, status }: Pod): boolean {
   if (spec.readinessGates?.some(({ conditionType }) => conditionType === ONE_OFF)) return false;
   return status?.phase === "Running" && metadata.deletionTimestamp === undefined;
 }
@@ -45,7 +45,7 @@ export async function choosePod(client: ApiClient, target: Target, index?: numbe
   if (target.resource.kind === "Pod") return target.object as Pod;
   const pods = target.resource.namespaced ? await podsOf(client, target) : [];
   const running = pods
-    .filter(isRunning)
+    .filter(isRunningReplica)
     .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, "en", { numeric: true }));
   const serving = running.filter((one) => !isMember(one) || isPrimary(one));
   const pod = index === undefined ? (serving.find(isPodReady) ?? serving[0]) : running[index - 1];

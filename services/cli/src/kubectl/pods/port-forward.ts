@@ -27,7 +27,7 @@ export function parseMapping(text: string, target: Target, pod: Pod): Mapping {
   if (remote === undefined || Number(remote) < 1 || [local, remote].some((port) => Number(port) > MAX_PORT)) {
     throw cliError("usage", `"${text}" must have the form [LOCAL:]REMOTE, with ports from 1 to ${MAX_PORT}`);
   }
-  if (target.resource.kind !== "Service") return { local: Number(local ?? portOf(pod, remote)), remote };
+  if (target.resource.kind !== "Service") return { local: Number(local ?? resolvePodPort(pod, remote)), remote };
   const ports = ((target.object as Service).spec?.ports ?? []).filter(({ protocol }) => protocol === "TCP");
   const found = ports.find(({ name, port }) => name === remote || port === Number(remote));
   if (found !== undefined) return { local: Number(local ?? found.port), remote: found.targetPort ?? found.port };
@@ -37,7 +37,7 @@ export function parseMapping(text: string, target: Target, pod: Pod): Mapping {
 }
 
 /** Returns the number of a port that may be given by name. */
-export function portOf(pod: Pod, port: number | string): number {
+export function resolvePodPort(pod: Pod, port: number | string): number {
   const named = containersOf(pod)
     .flatMap(({ ports = [] }) => ports)
     .find(({ name }) => name === port);
@@ -57,7 +57,7 @@ export async function forwardPort(
 ): Promise<number> {
   let current = first;
   const openTo = (pod: Pod) =>
-    openChannels(client, pod, "portforward", new URLSearchParams({ ports: `${portOf(pod, remote)}` }));
+    openChannels(client, pod, "portforward", new URLSearchParams({ ports: `${resolvePodPort(pod, remote)}` }));
   const open = async (pod: Pod): Promise<Channels> => {
     // After a switchover, the former primary still accepts connections.
     if (isMember(pod)) return openTo(await choosePod(client, target));

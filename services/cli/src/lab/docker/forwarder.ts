@@ -12,7 +12,7 @@ import { tryLock } from "../local/state.ts";
 import { requireApiPorts } from "../local/up.ts";
 import { findPrograms } from "../../shared/host/programs.ts";
 import { GUEST, containerOf } from "./container.ts";
-import { type PortMap, Tunnel, portOf } from "./tunnel.ts";
+import { type PortMap, Tunnel, listeningPortOf } from "./tunnel.ts";
 
 const START_MS = 60_000;
 
@@ -83,7 +83,7 @@ export function notifyParent(message: string | object): void {
 export async function serveProxy(tunnel: Tunnel, plan: ClusterPlan): Promise<void> {
   const hosts = new BlockList();
   hosts.addSubnet(plan.fabric.gateway, plan.fabric.prefixLength);
-  writePrivateFile(proxyFileOf(plan), `http://127.0.0.1:${portOf(await tunnel.proxy(hosts))}`);
+  writePrivateFile(proxyFileOf(plan), `http://127.0.0.1:${listeningPortOf(await tunnel.proxy(hosts))}`);
 }
 
 /** Returns the URL of the running forwarder's proxy. */

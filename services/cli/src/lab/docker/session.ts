@@ -15,7 +15,7 @@ import { GUEST, INSIDE, docker } from "./container.ts";
 import { startInContainer } from "./driver.ts";
 import { notifyParent, openTunnel, serveProxy, writePorts } from "./forwarder.ts";
 import { ensureImage } from "./image.ts";
-import { type Tunnel, portOf } from "./tunnel.ts";
+import { type Tunnel, listeningPortOf } from "./tunnel.ts";
 
 /** The argument of the action `session` of main.ts. */
 export interface SessionRequest extends Pick<ClusterShape, "servers" | "nodes" | "offline" | "diskBytes"> {
@@ -93,10 +93,10 @@ async function start(request: SessionRequest, tunnel: Tunnel, fail: (error: unkn
 /** Listens on two adjacent ports that lead to the same ones in the container, and returns the first. */
 async function listenForApi(tunnel: Tunnel): Promise<number> {
   const [https] = await listenOnPair(async (port) => {
-    const server: Server = await tunnel.listen([port], () => portOf(server));
+    const server: Server = await tunnel.listen([port], () => listeningPortOf(server));
     return server;
   });
-  return portOf(https);
+  return listeningPortOf(https);
 }
 
 /** Docker cannot remove a container whose processes wait for a stalled disk. */

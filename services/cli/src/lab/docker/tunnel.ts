@@ -22,7 +22,7 @@ const SESSION = { maxSessionMemory: 1_024, streamResetBurst: 2 ** 30, streamRese
 /** Without root, a port below 1024 is served at this offset. Browsers block port 10080. */
 const LOW_PORT_OFFSET = 20_000;
 
-export const portOf = (server: Server): number => (server.address() as AddressInfo).port;
+export const listeningPortOf = (server: Server): number => (server.address() as AddressInfo).port;
 
 /** Like the balancer, the forwarder moves a port that is taken. */
 const sameOrMoved = (port: number): number[] => [port, ...(port < 1024 ? [port + LOW_PORT_OFFSET] : []), 0];
@@ -127,7 +127,7 @@ export class Tunnel {
       for (const key of Object.keys(inside).filter((one) => !servers.has(one))) {
         servers.set(key, await this.listen(candidates(Number(key)), targetOf(key)));
       }
-      publish(Object.fromEntries([...servers].map(([key, server]) => [key, portOf(server)])));
+      publish(Object.fromEntries([...servers].map(([key, server]) => [key, listeningPortOf(server)])));
     }
   }
 }

@@ -6,7 +6,7 @@ import { isOffline } from "./choose-plan.ts";
 import { planCluster } from "./cluster-plan.ts";
 import { environmentOf } from "./keeper.ts";
 import { tryLock } from "./state.ts";
-import { statusOf } from "./status.ts";
+import { localClusterStatus } from "./status.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "trireme-local-"));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -39,10 +39,10 @@ describe("tryLock", () => {
   });
 });
 
-describe("statusOf", () => {
+describe("localClusterStatus", () => {
   it("has a stable format, with null for stopped processes", () => {
     const shape = { name: "s", index: 3, servers: 1, nodes: 1, httpsPort: 6443, grpcPort: 6444 };
-    const status = statusOf(planCluster(shape, dir), {
+    const status = localClusterStatus(planCluster(shape, dir), {
       leaders: new Set(["server1"]),
       elections: { relay: "server1" },
     });

@@ -51,7 +51,7 @@ export interface ObservedState {
   readonly elections: Readonly<Record<string, string>>;
 }
 
-export function statusOf(plan: ClusterPlan, observed: ObservedState): ClusterStatus {
+export function localClusterStatus(plan: ClusterPlan, observed: ObservedState): ClusterStatus {
   const pid = (host: HostPlan, name: string): number | null => hostPid(host, name) ?? null;
   return {
     kubeconfig: kubeconfigPath(plan),

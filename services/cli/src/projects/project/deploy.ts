@@ -36,7 +36,7 @@ import {
   applyChanges,
   describeChange,
   planChanges,
-  portOf,
+  apiWithManifests,
   retrying,
 } from "../../kubectl/manifests/apply.ts";
 import { certificateNote, storedCertificateWarnings } from "../../kubectl/manifests/certificates.ts";
@@ -128,7 +128,8 @@ export async function planDeploy(
   const scope = { manifests: resolved.map(({ object }) => object), deletesVolumes: options.volumes };
   // The server has accepted the objects of a repeated request before, so only those that differ need a dry run.
   const shortcut = request && isRepeated(request) ? isApplied : undefined;
-  const plan = request && (await retrying(() => planRelease(portOf(client), { ...request, ...scope }, shortcut)));
+  const plan =
+    request && (await retrying(() => planRelease(apiWithManifests(client), { ...request, ...scope }, shortcut)));
   const own = (plan?.changes ?? []).map((one) => ({
     ...one,
     manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },

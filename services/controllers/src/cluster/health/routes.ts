@@ -14,7 +14,7 @@ import {
   type RouteFault,
   type Site,
   applicationNameOf,
-  portOf,
+  podPortOfSite,
   sitesOf,
 } from "@trireme/health";
 import type { Informers } from "../../shared/informers.ts";
@@ -39,7 +39,7 @@ export function routesOf(sources: RouteSources, namespace: string, onChange: () 
     .flatMap((informer): readonly KubeObject[] => informer.list(namespace))
     .flatMap((one) => podTemplateOf(one) ?? []);
   const hasPods = (site: Site): boolean =>
-    [templates, pods].some((all) => all.some((one) => portOf(site, one) !== undefined));
+    [templates, pods].some((all) => all.some((one) => podPortOfSite(site, one) !== undefined));
   const managed = managedIngresses(ingresses, caches.ingressClasses.list());
   const routes = [...Map.groupBy(sites, ({ service }) => service)].flatMap(([service, own]) => {
     const { metadata, spec } = own[0]!.backend ?? {};

@@ -30,7 +30,7 @@ import { type ClaimAction, type ClaimObserved, withAnnotations } from "./claim-d
 import {
   type Refusal,
   isAvailable,
-  nodeOf,
+  nodeOfVolume,
   nodeProblem,
   podProblem,
   refusal,
@@ -152,7 +152,7 @@ function nextPhase(
   if (!phaseRule(phase).blocks && [node, current.from ?? node].some(isAway)) return undefined;
   const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
   if (problem !== undefined) return failed(current, problem);
-  if (source === "move" && members.some((one) => nodeOf(one) !== current.from))
+  if (source === "move" && members.some((one) => nodeOfVolume(one) !== current.from))
     return failed(current, "another member of the database has become its primary: try again");
   if ((observed.now ?? 0) - since > (phase === "Stopping" ? STOP_TIMEOUT_MS : PHASE_TIMEOUT_MS))
     return failed(current, `timed out while ${phaseRule(phase).text}`);
@@ -230,7 +230,8 @@ function afterSwitch(observed: ClaimObserved, volume: PersistentVolume, next: Re
   if (isPinnedElsewhere(volume, next.node)) return movedTo(changed, target ?? removedNode(volume, next.node));
   if (isPinned(volume)) return changed;
   // All nodes reach this folder, and its label names the one that saves it.
-  if (target === undefined || nodeOf(volume) === "" || isAvailable(observed, nodeOf(volume))) return changed;
+  if (target === undefined || nodeOfVolume(volume) === "" || isAvailable(observed, nodeOfVolume(volume)))
+    return changed;
   const labels = { ...changed.metadata.labels, [HOSTNAME_LABEL]: next.node };
   return { ...changed, metadata: { ...changed.metadata, labels } };
 }

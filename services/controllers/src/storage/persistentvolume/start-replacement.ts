@@ -39,7 +39,7 @@ import { roomProblem } from "./room.ts";
 /** Bounds the record of a replacement. The node gets further images when their pods start. */
 const MAX_IMAGES = 16;
 
-export const nodeOf = (volume: PersistentVolume): string => (isDriverVolume(volume) ? "" : homeOf(volume));
+export const nodeOfVolume = (volume: PersistentVolume): string => (isDriverVolume(volume) ? "" : homeOf(volume));
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
 
 export function isAvailable({ node }: ClaimObserved, name: string): boolean {
@@ -93,7 +93,7 @@ export function startReplacement(
   const drivers = members.filter(isDriverVolume);
   const far = observed.node(node) && drivers.find((one) => !canMount(one, observed.node(node)!));
   if (far) return refusal(`node ${node} cannot mount volume ${claimOf(far)}`);
-  const left = new Set(members.filter((one) => isPinnedElsewhere(one, node)).map(nodeOf));
+  const left = new Set(members.filter((one) => isPinnedElsewhere(one, node)).map(nodeOfVolume));
   const [from, second] = [...left].filter((name) => source === "move" || isAvailable(observed, name));
   if (second !== undefined)
     return refusal(`the volumes are on different nodes, ${from} and ${second}: name one at a time`);
@@ -131,7 +131,7 @@ export function startReplacement(
     roomProblem(observed, replacement);
   if (problem !== undefined) return refusal(problem);
   if (members[0] === first) return replacement;
-  if (members.length === 0 && nodeOf(first) === node)
+  if (members.length === 0 && nodeOfVolume(first) === node)
     return { ...replacement, phase: "Done", message: `already on node ${node}` };
   if (isDriverVolume(first))
     return refusal(`volume ${claimOf(first)} follows its pods, and needs no move to a node`, "NoMoveNeeded");
@@ -167,7 +167,7 @@ function targetOf(observed: ClaimObserved, members: readonly PersistentVolume[],
   const { pods } = observed;
   const folders = members.filter((one) => !isDriverVolume(one));
   const folder = folders.find(({ spec }) => spec.nodeAffinity !== undefined) ?? folders[0];
-  const present = folder ? nodeOf(folder) : (mountNodeOf(observed, members) ?? "");
+  const present = folder ? nodeOfVolume(folder) : (mountNodeOf(observed, members) ?? "");
   if (request.source === "upload") return pods.find(({ metadata }) => metadata.uid === request.id)?.spec.nodeName ?? "";
   if (request.source !== "kept") return request.node ?? present;
   const kept = recordOf(members[0]!).copies?.kept;

@@ -2,7 +2,7 @@ import type { DaemonSet, DaemonSetSpec, Node, Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { REVISION_LABEL } from "../revisions.ts";
 import { decideDaemonSet } from "./decide.ts";
-import { nodeOf, specFor } from "./node-fit.ts";
+import { nodeOfDaemonPod, specFor } from "./node-fit.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
 const LABELS = { app: "agent" };
@@ -133,7 +133,7 @@ it("assigns a pod to its node by affinity, in addition to the template's prefere
   const preferred = { preferredDuringSchedulingIgnoredDuringExecution: [] };
   const spec = specFor({ containers: [], affinity: { nodeAffinity: preferred } }, "n7");
   expect(spec.affinity?.nodeAffinity).toMatchObject(preferred);
-  expect(nodeOf({ metadata: { name: "p" }, spec })).toBe("n7");
+  expect(nodeOfDaemonPod({ metadata: { name: "p" }, spec })).toBe("n7");
   expect(spec.tolerations).toContainEqual({
     key: "node.kubernetes.io/unreachable",
     operator: "Exists",

@@ -3,7 +3,7 @@ import { isFuture } from "@trireme/base";
 import { resolveCount } from "../int-or-percent.ts";
 import { byAge, claim, isReady, msUntilAvailable, podFinishTime } from "../../shared/ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
-import { fitOf, nodeOf } from "./node-fit.ts";
+import { fitOf, nodeOfDaemonPod } from "./node-fit.ts";
 
 // Delay before a terminated pod is replaced, so that one that fails immediately is not recreated in a loop.
 const REPLACE_FINISHED_AFTER_MS = 10_000;
@@ -34,7 +34,7 @@ export interface DaemonSetDecision {
 export function decideDaemonSet(observed: DaemonSetObserved, now: number): DaemonSetDecision {
   const { daemonSet, nodes } = observed;
   const { owned, adopt, release } = claim(daemonSet, daemonSet.spec.selector, observed.pods);
-  const byNode = Map.groupBy([...owned, ...adopt], nodeOf);
+  const byNode = Map.groupBy([...owned, ...adopt], nodeOfDaemonPod);
   const nodePods = nodes.map((node) => nodePodsOf(observed, node, byNode.get(node.metadata.name) ?? [], now));
   const actions: DaemonSetAction[] = [
     ...adopt.map((pod) => ({ type: "adopt" as const, pod })),

@@ -41,7 +41,7 @@ export function specFor(template: PodSpec, node: string): PodSpec {
 }
 
 /** Returns the node that a DaemonSet pod is bound to or, if it is unscheduled, pinned to by node affinity. */
-export function nodeOf({ spec }: Pod): string {
+export function nodeOfDaemonPod({ spec }: Pod): string {
   if (spec.nodeName !== undefined && spec.nodeName !== "") return spec.nodeName;
   const required = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
   const field = required?.nodeSelectorTerms[0]?.matchFields?.find(({ key }) => key === "metadata.name");

@@ -24,7 +24,7 @@ import {
   isPartOf,
   isRequested,
   isRolledOut,
-  isRunning,
+  isServiceRunning,
   releaseIn,
   revisionObjects,
   selectedObjects,
@@ -66,7 +66,7 @@ export function isProven(planned: readonly Attempt[], live: Live, servers: reado
     const isApplied = result === "unchanged" || (after !== undefined && stamp(before) === stamp(after));
     const state = serviceState(before, live, { isServer: servers.includes(before.metadata.name) });
     if ((object as Deployment).spec.replicas === 0) return isApplied && state.type === "Stopped";
-    return isApplied && (isRunning(state) || isCompleted(state));
+    return isApplied && (isServiceRunning(state) || isCompleted(state));
   });
 }
 
@@ -243,7 +243,7 @@ function baseline(request: Request): ReleaseBaseline {
   const states = live.members
     .filter(isRolledOut)
     .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));
-  const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
+  const running = states.filter((one) => isServiceRunning(one) || inherited?.running.includes(one.name));
   const moved = movedEndpoints(version.objects, project.spec.workingSites);
   const added = readded(request);
   const existing = remainingServices(live.members).filter((name) => !added.includes(name));

@@ -20,7 +20,7 @@ import {
   isUp,
   keyOfSite,
   mayNeedHost,
-  portOf,
+  podPortOfSite,
   sitesOf,
 } from "@trireme/health";
 import { HOST_KEY, ownerOf } from "@trireme/release";
@@ -102,7 +102,7 @@ export function reportUnchecked(visits: readonly Visit[], { uncheckedSites = [] 
 
 export function servesAny(workload: KubeObject, sites: readonly Site[]): boolean {
   const template = podTemplateOf(workload);
-  return template !== undefined && sites.some((site) => portOf(site, template) !== undefined);
+  return template !== undefined && sites.some((site) => podPortOfSite(site, template) !== undefined);
 }
 
 /** Returns a problem for each site that leads to a workload among `before`, and to none among `after`. */

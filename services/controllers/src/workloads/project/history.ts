@@ -5,7 +5,7 @@ import {
   type ServiceState,
   commitOf,
   isCompleted,
-  isRunning,
+  isServiceRunning,
   withoutExpired,
 } from "@trireme/release";
 import type { Moment } from "./release.ts";
@@ -82,7 +82,7 @@ export function withCompletions(history: History, workloads: readonly Observed[]
   const services = workloads.filter(({ workload }) => controllerOf(workload) === undefined);
   const namesOf = (matches: (state: ServiceState) => boolean): string[] =>
     services.flatMap(({ state, workload }) => (matches(state) ? workload.metadata.name : []));
-  const running = namesOf(isRunning);
+  const running = namesOf(isServiceRunning);
   const earlier = completedTasksOf(history).filter((name) => !running.includes(name));
   return withTasks(history, [...earlier, ...namesOf(isCompleted)]);
 }

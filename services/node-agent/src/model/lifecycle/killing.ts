@@ -27,7 +27,7 @@ export function isSidecar(container: Container): boolean {
   return container.restartPolicy === "Always";
 }
 
-export function isRunning(container: ContainerFact): boolean {
+export function isContainerRunning(container: ContainerFact): boolean {
   return container.state === "running";
 }
 
@@ -37,7 +37,7 @@ export function isRunning(container: ContainerFact): boolean {
  */
 export function killAll(facts: PodFacts, grace: number, now: number): StepOf<"kill"> | undefined {
   const began = facts.endingSince || facts.endedAt || now;
-  const running = facts.runtime.containers.filter(isRunning);
+  const running = facts.runtime.containers.filter(isContainerRunning);
   const all = grace === 0 || facts.pod === undefined;
   const { next, isSidecar: late } = all ? { next: running, isSidecar: false } : nextToStop(facts.pod, running);
   const deadline = Math.max(began + grace * 1000, late ? now + MIN_SIDECAR_SECONDS * 1000 : 0);

@@ -5,7 +5,7 @@
 import { type Container, type Pod, parsePort } from "@trireme/api";
 import { PROBE_PORTS, isComposeService } from "@trireme/contracts";
 import { type PodFacts, newestOf } from "../facts.ts";
-import { isRunning } from "./killing.ts";
+import { isContainerRunning } from "./killing.ts";
 
 /** After this time from its start, a container is assumed to listen on other ports, or on none. */
 export const LISTEN_TIMEOUT_MS = 120_000;
@@ -36,7 +36,7 @@ export function awaitedPorts(pod: Pod, container: Container): number[] {
 export function hasClosedPorts({ pod, probes, runtime }: PodFacts & { readonly pod: Pod }, now: number): boolean {
   return pod.spec.containers.some((container) => {
     const newest = newestOf(runtime, container.name);
-    if (newest === undefined || !isRunning(newest) || awaitedPorts(pod, container).length === 0) return false;
+    if (newest === undefined || !isContainerRunning(newest) || awaitedPorts(pod, container).length === 0) return false;
     return probes[newest.id]?.listens !== true && now < newest.startedAt + LISTEN_TIMEOUT_MS;
   });
 }

@@ -7,7 +7,15 @@ import { type NeededImage, neededImages } from "../containers.ts";
 import type { ContainerFact, EndFact, PodFacts } from "../facts.ts";
 import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf } from "../facts.ts";
 import { hookOf } from "./hooks.ts";
-import { DEFAULT_GRACE_SECONDS, graceOf, isSidecar, isRunning, killAll, killOne, ownGraceOf } from "./killing.ts";
+import {
+  DEFAULT_GRACE_SECONDS,
+  graceOf,
+  isSidecar,
+  isContainerRunning,
+  killAll,
+  killOne,
+  ownGraceOf,
+} from "./killing.ts";
 import { resizeStep } from "./resize.ts";
 import type { Step } from "../step.ts";
 
@@ -73,7 +81,7 @@ function teardown(facts: PodFacts, grace: number, now: number): Step {
   const { runtime } = facts;
   const kill = killAll(facts, grace, now);
   if (kill !== undefined) return kill;
-  if (runtime.containers.some(isRunning)) return { type: "wait", until: NEVER };
+  if (runtime.containers.some(isContainerRunning)) return { type: "wait", until: NEVER };
   const waiting = retry(facts, "", now);
   if (waiting !== undefined) return waiting;
   const live = runtime.sandboxes.find((sandbox) => sandbox.ready);
@@ -91,7 +99,7 @@ function teardown(facts: PodFacts, grace: number, now: number): Step {
 function release(pod: Pod, facts: PodFacts, now: number): Step {
   const kill = killAll(facts, facts.ended?.graceSeconds ?? ownGraceOf(pod), now);
   if (kill !== undefined) return kill;
-  if (facts.runtime.containers.some(isRunning)) return { type: "wait", until: NEVER };
+  if (facts.runtime.containers.some(isContainerRunning)) return { type: "wait", until: NEVER };
   const waiting = retry(facts, "", now);
   if (waiting !== undefined) return waiting;
   const live = facts.runtime.sandboxes.find((sandbox) => sandbox.ready);
@@ -138,7 +146,7 @@ function renewSandbox(facts: PodFacts, now: number): Step {
   // Containers of a dead sandbox have no network: stop them before creating a new sandbox.
   const kill = killAll(facts, DEFAULT_GRACE_SECONDS, now);
   if (kill !== undefined) return kill;
-  if (runtime.containers.some(isRunning)) return { type: "wait", until: NEVER };
+  if (runtime.containers.some(isContainerRunning)) return { type: "wait", until: NEVER };
   const waiting = retry(facts, "", now);
   if (waiting !== undefined) return waiting;
   const older = runtime.sandboxes[1];

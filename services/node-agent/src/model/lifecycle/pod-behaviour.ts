@@ -10,7 +10,7 @@ import { isReplaced } from "./crash-delay.ts";
 import type { ContainerFact, EndFact, NodeIdentity, PodFacts, RuntimePod } from "../facts.ts";
 import { emptyRuntimePod } from "../facts.ts";
 import { hookOf } from "./hooks.ts";
-import { graceOf, isRunning } from "./killing.ts";
+import { graceOf, isContainerRunning } from "./killing.ts";
 import type { PodEffect, PodMessage, StepResult } from "./messages.ts";
 import { nextStep } from "./next-step.ts";
 import { ALLOCATE_FAILURE, RESIZE_FAILURE, withAllocation, withApplied, withDesired } from "./resize.ts";
@@ -125,7 +125,7 @@ function apply(state: PodState, message: PodMessage): PodState {
     case "end": {
       const isOver = facts.gone || facts.ended !== undefined || facts.pod?.metadata.deletionTimestamp !== undefined;
       if (isOver) return state;
-      const drain = message.end.isDrained && facts.runtime.containers.some(isRunning) ? "due" : facts.drain;
+      const drain = message.end.isDrained && facts.runtime.containers.some(isContainerRunning) ? "due" : facts.drain;
       return set({ ended: message.end, endedAt: message.at, drain });
     }
     case "tick":
@@ -156,7 +156,7 @@ function desired(state: PodState, pod: Pod, at: number): PodState {
 /** Whether the pod needs draining. Force-deleted pods and pods with no running containers do not. */
 function mayDrain({ facts, synced }: PodState, pod: Pod): boolean {
   if (facts.gone || facts.ended !== undefined || graceOf(pod) === 0) return false;
-  return !synced || facts.runtime.containers.some(isRunning);
+  return !synced || facts.runtime.containers.some(isContainerRunning);
 }
 
 function drained(state: PodState, at: number): PodState {
@@ -180,7 +180,7 @@ function withContainer(runtime: RuntimePod, container: ContainerFact): RuntimePo
 
 /** Drops the state of stopped containers. Keeps `killing` for those that restart only because they were killed. */
 function pruned(facts: PodFacts, runtime: RuntimePod): Pick<PodFacts, "probes" | "hooks" | "killing"> {
-  const running = new Set(runtime.containers.filter(isRunning).map((c) => c.id));
+  const running = new Set(runtime.containers.filter(isContainerRunning).map((c) => c.id));
   const keep = <T>(map: Readonly<Record<string, T>>, ids = running): Record<string, T> =>
     Object.fromEntries(Object.entries(map).filter(([id]) => ids.has(id)));
   const { pod } = facts;
@@ -344,7 +344,9 @@ function outdatedVersion(state: PodState, pod: Pod): string | undefined {
 /** Whether the container is running and its postStart hook has finished. */
 function isStarted(pod: Pod, instance: ContainerFact, facts: PodFacts): boolean {
   const container = findContainer(pod, instance.name);
-  return isRunning(instance) && container !== undefined && hookOf(pod, container, instance, facts.hooks) === "done";
+  return (
+    isContainerRunning(instance) && container !== undefined && hookOf(pod, container, instance, facts.hooks) === "done"
+  );
 }
 
 function report(state: PodState, now: number, node: NodeIdentity, effects: PodEffect[]): PodState {

@@ -26,7 +26,7 @@ import { neededImages } from "../containers.ts";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { restartOf } from "./crash-delay.ts";
 import { hookOf } from "./hooks.ts";
-import { isRunning, isSidecar } from "./killing.ts";
+import { isContainerRunning, isSidecar } from "./killing.ts";
 import { hasClosedPorts } from "./listening.ts";
 import { type Role, restarts } from "./next-step.ts";
 import { probeFact } from "./probe-state.ts";
@@ -71,7 +71,7 @@ export function podStatus(
 function phaseOf(facts: PodFacts & { readonly pod: Pod }, last: PodStatus | undefined): string {
   if (isTerminalPhase(last?.phase)) return facts.ended?.phase ?? last!.phase!;
   // The phase becomes terminal only after all containers, including sidecars, have exited.
-  const over = !facts.runtime.containers.some(isRunning);
+  const over = !facts.runtime.containers.some(isContainerRunning);
   if (over && facts.ended !== undefined) return facts.ended.phase;
   // Finalizers keep a deleted pod visible in the API, so it needs a terminal phase.
   if (over && facts.endingSince !== 0 && (facts.pod.metadata.finalizers ?? []).length > 0) return exitPhase(facts);
@@ -104,7 +104,7 @@ function reasonOf(facts: PodFacts, phase: string, last: PodStatus | undefined): 
 
 /** Whether the container is running but its postStart hook has not succeeded. It is then reported as waiting. */
 function isHooked(facts: PodFacts & { readonly pod: Pod }, container: Container, newest: ContainerFact): boolean {
-  return isRunning(newest) && hookOf(facts.pod, container, newest, facts.hooks) !== "done";
+  return isContainerRunning(newest) && hookOf(facts.pod, container, newest, facts.hooks) !== "done";
 }
 
 function statusOf(
@@ -122,7 +122,7 @@ function statusOf(
   if (facts.ended !== undefined && removed?.state?.terminated !== undefined) return removed;
   const older = previousOf(facts.runtime, container.name);
   const probe = newest === undefined ? undefined : (facts.probes[newest.id] ?? probeFact(container, []));
-  const running = newest !== undefined && isRunning(newest) && !isHooked(facts, container, newest);
+  const running = newest !== undefined && isContainerRunning(newest) && !isHooked(facts, container, newest);
   const state = stateOf(facts, container, role, newest, now);
   // While a container waits to restart, its exited instance is reported as `lastState`.
   const before = state.waiting !== undefined && newest?.state === "exited" ? newest : older;
@@ -163,7 +163,7 @@ function resourcesOf(
 ): Pick<ContainerStatus, "allocatedResources" | "resources"> {
   return {
     ...(resources.requests && { allocatedResources: resources.requests }),
-    resources: newest !== undefined && isRunning(newest) ? actualResources(facts, newest) : resources,
+    resources: newest !== undefined && isContainerRunning(newest) ? actualResources(facts, newest) : resources,
   };
 }
 

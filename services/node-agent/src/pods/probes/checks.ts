@@ -9,7 +9,7 @@ import { grpcCheck } from "./grpc-check.ts";
 import type { CheckResult } from "../../model/lifecycle/probe-state.ts";
 
 /** Resolves a named or numeric container port to its number. */
-export function portOf(port: number | string, container: Container): number {
+export function resolveContainerPort(port: number | string, container: Container): number {
   if (typeof port === "number") return port;
   const named = container.ports?.find((p) => p.name === port)?.containerPort ?? Number(port);
   if (!Number.isInteger(named)) {
@@ -168,11 +168,11 @@ export async function check(
   const timeoutMs = Math.min(timeoutSeconds * 1000, MAX_TIMEOUT_MS);
   try {
     if (probe.httpGet !== undefined) {
-      const port = portOf(probe.httpGet.port, where.container);
+      const port = resolveContainerPort(probe.httpGet.port, where.container);
       return await httpCheck(probe.httpGet, hostOf(where.ip, probe.httpGet), port, timeoutMs, where.signal);
     }
     if (probe.tcpSocket !== undefined) {
-      const port = portOf(probe.tcpSocket.port, where.container);
+      const port = resolveContainerPort(probe.tcpSocket.port, where.container);
       const host = hostOf(where.ip, probe.tcpSocket);
       const ports = [...new Set([port, ...(where.ports ?? [])])];
       const results = await Promise.all(ports.map((one) => tcpCheck(host, one, timeoutMs)));

@@ -22,7 +22,7 @@ import { findContainer } from "../../model/containers.ts";
 import { containerConfig } from "../../model/spec/cri-config.ts";
 import { type KeyValues, environmentNeeds, environmentOf } from "../../model/spec/environment.ts";
 import { type ContainerFact, type PodFacts, newestOf } from "../../model/facts.ts";
-import { isRunning } from "../../model/lifecycle/killing.ts";
+import { isContainerRunning } from "../../model/lifecycle/killing.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
 import { securityEdit } from "../../model/spec/oci-spec.ts";
 import { limitsIn } from "../../model/limits.ts";
@@ -243,6 +243,6 @@ function targetOf(container: EphemeralContainer, { runtime }: PodFacts): { reado
   const name = container.targetContainerName ?? "";
   if (name === "") return {};
   const target = newestOf(runtime, name);
-  if (target !== undefined && isRunning(target)) return { targetId: target.id };
+  if (target !== undefined && isContainerRunning(target)) return { targetId: target.id };
   throw new TriremeError("Invalid", `unable to find target container "${name}": it is not running`);
 }

@@ -8,7 +8,7 @@ import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { hookCommandsOf } from "../../model/spec/run-as.ts";
 import { execSilently } from "../../runtime/exec-output.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
-import { hostOf, portOf, requestOnce, tcpCheck } from "../probes/checks.ts";
+import { hostOf, resolveContainerPort, requestOnce, tcpCheck } from "../probes/checks.ts";
 import { processAs } from "./user-process.ts";
 
 /** Timeout for postStart hooks. Kubelet has none, which lets a hung hook block its pod forever. */
@@ -101,7 +101,7 @@ export class LifecycleHooks {
         throw new TriremeError("InternalError", `the hook's command exited with code ${exitCode}: ${output}`);
       }
     } else if (httpGet !== undefined) {
-      const port = portOf(httpGet.port, container);
+      const port = resolveContainerPort(httpGet.port, container);
       await requestOnce(
         httpGet,
         hostOf(podIP, httpGet),
@@ -111,7 +111,7 @@ export class LifecycleHooks {
         signal,
       );
     } else if (tcpSocket !== undefined) {
-      const port = portOf(tcpSocket.port, container);
+      const port = resolveContainerPort(tcpSocket.port, container);
       const { ok, message } = await tcpCheck(hostOf(podIP, tcpSocket), port, timeoutMs);
       if (!ok) throw new TriremeError("InternalError", message);
     } else if (pause !== undefined) {

@@ -37,7 +37,7 @@ import {
   stagingPathOf,
   statsFrom,
 } from "./requests.ts";
-import { type Capabilities, type Driver, isFinal, statusOf } from "./rpc.ts";
+import { type Capabilities, type Driver, isFinal, driverErrorCode } from "./rpc.ts";
 
 const POLL_MS = 100;
 const REPUBLISH_MS = 30_000;
@@ -396,7 +396,7 @@ export class CsiPlugin extends MountedPlugin<CsiMount, CsiOptions> {
 
 /** Drivers delete an inline volume when they unpublish it, so a repeated call finds none. The mount table decides. */
 function unlessDeleted(error: unknown): void {
-  if (statusOf(error) !== status.NOT_FOUND) throw error;
+  if (driverErrorCode(error) !== status.NOT_FOUND) throw error;
 }
 
 const unattached = ({ source }: CsiMount): TriremeError =>

@@ -3,7 +3,7 @@ import { status as grpc } from "@grpc/grpc-js";
 import { type PersistentVolumeClaim, RESIZE_CONDITIONS, findCondition, formatTime, parseQuantity } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { ResourceClient } from "@trireme/client";
-import { isFinal, statusOf } from "./rpc.ts";
+import { isFinal, driverErrorCode } from "./rpc.ts";
 
 const INFEASIBLE = new Set([grpc.INVALID_ARGUMENT, grpc.OUT_OF_RANGE, grpc.NOT_FOUND]);
 
@@ -41,7 +41,7 @@ export async function expandClaim(
     if (!isFinal(error)) throw error;
     // The resizer accepts a changed request only after the last one has become infeasible.
     const isOver =
-      INFEASIBLE.has(statusOf(error)!) || bytesOf(claim.spec.resources?.requests?.["storage"]) !== bytesOf(size);
+      INFEASIBLE.has(driverErrorCode(error)!) || bytesOf(claim.spec.resources?.requests?.["storage"]) !== bytesOf(size);
     const type = "NodeResizeError";
     const lastTransitionTime = findCondition(claim.status, type)?.lastTransitionTime ?? formatTime(now);
     const failure = { type, status: "True", lastTransitionTime, message: errorFrom(error).message };

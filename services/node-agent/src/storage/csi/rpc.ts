@@ -18,14 +18,14 @@ const UNCERTAIN = new Set([
 ]);
 
 /** Returns the gRPC status of an error of {@link Driver.call}. */
-export function statusOf(error: unknown): status | undefined {
+export function driverErrorCode(error: unknown): status | undefined {
   const code = (error as { cause?: Partial<ServiceError> }).cause?.code;
   return typeof code === "number" ? code : undefined;
 }
 
 /** Whether the driver has reported that the operation failed and is over. */
 export function isFinal(error: unknown): boolean {
-  return !UNCERTAIN.has(statusOf(error) ?? status.UNAVAILABLE);
+  return !UNCERTAIN.has(driverErrorCode(error) ?? status.UNAVAILABLE);
 }
 
 /** Makes one call on a connection of its own, since a driver that restarts replaces its socket. */
