@@ -340,14 +340,19 @@ export class ApiServer {
 
   /** Returns the TLS options for a connection that the caller manages. */
   connectionOptions(): ConnectionOptions {
-    return { ...this.tlsOptions(), checkServerIdentity: checkServer };
+    return { ...this.tlsOptions(), checkServerIdentity: (_, certificate) => checkServer(this.name(), certificate) };
+  }
+
+  /** Returns the name or the IP address for which the server's certificate must be valid. */
+  private name(): string {
+    return this.tls.serverName ?? this.host;
   }
 
   private tlsOptions(): Pick<ConnectionOptions, "secureContext" | "servername" | "session" | "rejectUnauthorized"> {
     const { session } = this;
     const secureContext = secureContextOf(this.tls);
-    // Omit SNI for IP addresses. Node verifies the certificate against the IP.
-    const servername = this.tls.serverName ?? (isIP(this.host) === 0 ? this.host : "");
+    // Node refuses an IP address as SNI (RFC 6066, section 3).
+    const servername = isIP(this.name()) === 0 ? this.name() : "";
     const rejectUnauthorized = this.tls.insecureSkipVerify !== true;
     return { secureContext, servername, rejectUnauthorized, ...(session === undefined ? {} : { session }) };
   }
@@ -359,7 +364,7 @@ export class ApiServer {
       maxSockets,
       scheduling: "lifo",
       // Set on the agent, since Node does not reuse connections if this option is set per request.
-      checkServerIdentity: checkServer,
+      checkServerIdentity: (_, certificate) => checkServer(this.name(), certificate),
     });
   }
 

@@ -518,6 +518,14 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
     expect(server.seen).toEqual([]);
   });
 
+  it("verifies the certificate against a server name that is an IP address", async () => {
+    const server = await startServer();
+    const get = (serverName: string) => clientOf([server.address], { serverName }).resource(PODS, "ns").get("x");
+    await expect(get("192.0.2.1")).rejects.toThrow("192.0.2.1 is not in the cert's list");
+    expect(server.seen).toEqual([]);
+    expect(await get("127.0.0.1")).toMatchObject({ metadata: { name: server.address } });
+  });
+
   it("names an untrusted certificate if only the probes have seen it", async () => {
     const server = await startServer();
     let accepted = 0;
