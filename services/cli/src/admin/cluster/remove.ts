@@ -1,8 +1,9 @@
 /** `remove`: take machines out of the cluster, then uninstall Trireme from them. */
-import { hasCode } from "@trireme/base";
+import { hasCode, ignoring } from "@trireme/base";
 import { DATA_DIR } from "@trireme/machine";
 import { isSshDestination } from "../../shared/access/ssh-tunnel.ts";
-import { CliError, cliError } from "../../shared/errors/problem.ts";
+import { problemsOf } from "../../shared/errors/classify.ts";
+import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
 import { OWN_CLUSTER, change } from "./actions.ts";
 import { checkIsMember, checkRemoval } from "./checks.ts";
 import { writeContext } from "./context.ts";
@@ -10,7 +11,7 @@ import type { Facts } from "./facts.ts";
 import { type OpenCluster, readMembers } from "./inventory.ts";
 import { type Machine, type Member, destinationOf, findMember } from "./machines.ts";
 import { type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
-import { quote } from "./ssh.ts";
+import { type Remote, quote } from "./ssh.ts";
 
 export interface RemoveOptions {
   readonly force?: boolean;
@@ -33,12 +34,12 @@ export async function remove(
   );
   const server = connect(staying.destination);
   const lines: string[] = [];
+  const leftovers: Problem[] = [];
   // Failed machines go first, because the store needs a quorum for each removal.
   for (const machine of leaving.toSorted((a, b) => Number(a.facts?.isRunning ?? 0) - Number(b.facts?.isRunning ?? 0))) {
     const { name, role, facts } = machine;
     const { problems } = await forEach([machine], async () => {
-      const command = `tri ${role} remove ${quote(name, OWN_CLUSTER)}${options.force ? " --force" : ""}`;
-      await progress.step(`${name}: leave the cluster`, () => change(server, command).catch(ignoreRemoved));
+      leftovers.push(...(await progress.step(`${name}: leave the cluster`, () => leave(server, machine, options))));
       if (facts !== undefined) await progress.step(`${name}: uninstall`, () => uninstall(session, machine, options));
     });
     const again = `run \`tri cluster remove ${destinationOf(machine)}\` with the same options to continue`;
@@ -46,12 +47,29 @@ export async function remove(
     lines.push(`${role} "${name}" is removed; ${describeRest(machine, options)}`);
   }
   await writeContext(session, staying, cluster.name, await readMembers(server), false);
+  failOn(leftovers, lines.join("\n"));
   return lines;
 }
 
-/** An interrupted command may have removed the machine already. */
-function ignoreRemoved(thrown: unknown): void {
-  if (!hasCode(thrown, "NotFound")) throw thrown;
+/**
+ * Takes a machine out of the cluster, unless an interrupted command has done so. Returns the problem of pods that it has
+ * left behind, which the caller reports after its remaining steps. Throws if the removal itself fails.
+ */
+export async function leave(
+  server: Remote,
+  { name, role }: Pick<Member, "name" | "role">,
+  { force }: RemoveOptions,
+): Promise<Problem[]> {
+  try {
+    await ignoring(
+      "NotFound",
+      change(server, `tri ${role} remove ${quote(name, OWN_CLUSTER)}${force ? " --force" : ""}`),
+    );
+    return [];
+  } catch (thrown) {
+    if (!hasCode(thrown, "Conflict") || findMember(await readMembers(server), name)) throw thrown;
+    return [...problemsOf(thrown)];
+  }
 }
 
 function uninstall({ connect }: Session, machine: Leaving, options: RemoveOptions): Promise<void> {

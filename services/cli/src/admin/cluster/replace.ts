@@ -1,6 +1,6 @@
 /** `add --replace`: recovers and removes a lost machine, and joins another in its place. */
 import type { ConfigMap, Node, NodeRecovery, PersistentVolume, StatefulSet } from "@trireme/api";
-import { hasCode, ignoring, pollUntil } from "@trireme/base";
+import { hasCode, pollUntil } from "@trireme/base";
 import { claimKeyOf, generationOf, replicatedClaimOf } from "@trireme/contracts";
 import type { HostRole } from "@trireme/pki";
 import { problemsOf } from "../../shared/errors/classify.ts";
@@ -11,6 +11,7 @@ import { checkIsMember } from "./checks.ts";
 import { type GrowOptions, type Grown, grow } from "./grow.ts";
 import { NAMESPACE, type OpenCluster, WAIT, applyObjects, list, readMembers } from "./inventory.ts";
 import { type Member, type Target, destinationOf, findMember } from "./machines.ts";
+import { leave } from "./remove.ts";
 import { INCOMPLETE, type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
 import { type Remote, quote } from "./ssh.ts";
 
@@ -150,8 +151,8 @@ export async function removeLost(
   // Without its machine, the cluster needs the new one even if a volume is missing.
   if (member !== undefined && findMember(await readMembers(server), name)) failOn(problems, INCOMPLETE);
   // This covers a server without a node, and a recovery that was interrupted before it had changed the store.
-  const remove = `tri ${legacy.role} remove ${quote(name, OWN_CLUSTER)} --force`;
-  await progress.step(`${name}: leave the cluster`, () => ignoring("NotFound", change(server, remove)));
+  const lost = { name, role: legacy.role };
+  problems.push(...(await progress.step(`${name}: leave the cluster`, () => leave(server, lost, { force: true }))));
   await writeLegacy(server, name, { ...legacy, successor: target.destination, unrestored: problems });
   return problems;
 }
