@@ -14,7 +14,7 @@ import type { Finished } from "./process.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const BLOCK = /^```(\w+)\n([^]*?)^```$(?:\s*<!-- run: (.*) -->)?/gm;
-const FILE_NAME = /^(?:#|\/\/) ([\w-]*\.\w+)\n/;
+export const FILE_NAME = /^(?:#|\/\/) ([\w-]*\.\w+)\n/;
 
 /** Runs a script with `sh -e` in the reader's folder. */
 export type Shell = (script: string, input?: string) => Promise<Finished>;
@@ -50,7 +50,7 @@ const typed = new Set<string>();
 /** Returns the name of the running test file in marks. */
 const runningTest = (): string => relative(join(ROOT, "test"), expect.getState().testPath!).replace(/\.test\.ts$/, "");
 
-function readSections(path: string): { heading: string; blocks: Block[] }[] {
+export function readSections(path: string): { heading: string; blocks: Block[] }[] {
   const sections = readFileSync(join(ROOT, path), "utf8").split(/^## /m);
   return sections.map((section) => {
     const heading = section.slice(0, section.indexOf("\n"));

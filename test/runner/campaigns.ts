@@ -93,6 +93,7 @@ export const IN_ROTATION = {
     "operations/certificates",
     "operations/failover",
     "operations/guides",
+    "operations/hour-in-the-source",
     "operations/machine",
     "operations/patroni",
     "operations/private-mounts",

@@ -145,6 +145,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/private-mounts.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/guides.test.ts": [...POSTGRES, "mount", "rclone", "restic", "rsync"],
+  "test/e2e/operations/hour-in-the-source.test.ts": [...E2E, "jq"],
   "test/e2e/operations/patroni.test.ts": [...POSTGRES, "pg_ctlcluster"],
   "test/e2e/operations/upgrade.test.ts": [...E2E, "git", "rclone", "restic", "rsync"],
   "test/e2e/operations/upgrade-data.test.ts": [...POSTGRES, "git", "pg_ctlcluster", "rclone", "restic", "rsync"],

@@ -100,6 +100,7 @@ test/e2e/operations/bucket.test.ts: unmeasured
 test/e2e/operations/certificates.test.ts: unmeasured
 test/e2e/operations/failover.test.ts: unmeasured
 test/e2e/operations/guides.test.ts: unmeasured
+test/e2e/operations/hour-in-the-source.test.ts: 92
 test/e2e/operations/join.test.ts: 111
 test/e2e/operations/lost-data.test.ts: 263
 test/e2e/operations/lost-majority.test.ts: 166

@@ -43,6 +43,15 @@ export function checkFileNames({ path, text }: RepoFile, paths: readonly string[
     .map(([, name]) => ({ path, rule: "files", message: `${name} does not exist` }));
 }
 
+/** Reports each link whose text is a name in backticks, if the linked source lacks that name. */
+export function checkLinkedNames({ path, text }: RepoFile, files: readonly RepoFile[]): Violation[] {
+  return [...text.matchAll(/\[`(\w+)`\]\(([^)#]+\.(?:ts|proto))\)/g)].flatMap(([, name = "", link = ""]) => {
+    const target = normalize(join(dirname(path), link));
+    const source = files.find((file) => file.path === target)?.text ?? "";
+    return new RegExp(`\\b${name}\\b`).test(source) ? [] : [{ path, rule: "names", message: `${link} has no ${name}` }];
+  });
+}
+
 /** Returns whether a page belongs to the tutorial or the guides, whose commands tests type. */
 export const isGuide = (path: string): boolean => /^docs\/(?:tutorial|guides)\//.test(path);
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ALIASES } from "../../services/cli/src/commands/conventions.ts";
 import { parseLines, renderTable } from "../bench/events/table.ts";
-import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
+import { checkAnchors, checkLinkedNames, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
 import { rejectionOf } from "./parser.ts";
 import { renderEveryday, renderLosses, renderPlot, renderRush } from "./plot.ts";
@@ -39,6 +39,12 @@ describe("the manual", () => {
       "#d",
       "../README.md#e",
     ]);
+  });
+
+  it("links a name only to a source that has it, as do all other documents", () => {
+    expect(documents.flatMap((file) => checkLinkedNames(file, files))).toEqual([]);
+    const links = "[`campaign`](../libs/raft/src/election.ts) [`campaig`](../libs/raft/src/election.ts)";
+    expect(checkLinkedNames(planted(links), files)).toHaveLength(1);
   });
 
   it("lists every page in its index", () => {

@@ -39,6 +39,7 @@ export const PACKAGES = {
   "host-local": "containernetworking-plugins",
   ip: "iproute2",
   iptables: "iptables",
+  jq: "jq",
   knotd: "knot",
   knsupdate: "knot-dnsutils",
   "libatomic.so.1": "libatomic1",
