@@ -54,8 +54,8 @@ function measureOf(system: Line["system"]): Measure {
     const began = performance.now();
     const tallies = await visitor.during(() => cause().then(works));
     const seconds = Math.round((performance.now() - began) / 1000);
-    const { articles, uploads } = await visitor.lost();
-    const lost = { upload: uploads.length, article: articles.length };
+    const { article = [], upload = [] } = Object.groupBy(await visitor.takeLost(), ({ kind }) => kind);
+    const lost = { upload: upload.length, article: article.length };
     lines.push({ system, event, load: loadavg()[0]!, seconds, lost, ...tallies });
     console.log(format(lines.at(-1)!));
   };

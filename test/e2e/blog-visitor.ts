@@ -7,8 +7,9 @@ import { openLoop } from "./http.ts";
 import { expectThat } from "./process.ts";
 
 const TIMEOUT_MS = 30_000;
+const ARTICLES = "/api/articles";
 /** Requests per second. A page is the list of articles, so it passes the frontend, the backend and the database. */
-const RATES = { page: 4, upload: 2, article: 2 } as const;
+export const RATES = { page: 4, upload: 2, article: 2 };
 
 export type Kind = keyof typeof RATES;
 
@@ -24,12 +25,20 @@ export interface Tally {
 
 export type Tallies = Readonly<Record<Kind, Tally>>;
 
+/** A write that the blog has acknowledged. */
+export interface Write {
+  readonly kind: Exclude<Kind, "page">;
+  /** The title of an article, or the content of an upload. */
+  readonly id: string;
+  /** Where the blog serves it. */
+  readonly path: string;
+  /** The time of the acknowledgement, in milliseconds since the epoch. */
+  readonly at: number;
+}
+
 export class BlogVisitor {
   readonly #url: string;
-  /** The titles of the acknowledged articles. */
-  readonly #titles: string[] = [];
-  /** The contents of the acknowledged uploads, by path. */
-  readonly #uploads = new Map<string, string>();
+  readonly #ledger = new Set<Write>();
 
   /** `url` is the origin of the blog, such as `http://172.30.1.100:8090`. */
   constructor(url: string) {
@@ -37,8 +46,8 @@ export class BlogVisitor {
   }
 
   /** Visits at a constant rate while `event` runs, and then waits for the open requests. */
-  async during(event: () => Promise<unknown>): Promise<Tallies> {
-    const loops = Object.entries(RATES).map(([kind, rate]) => {
+  async during(event: () => Promise<unknown>, rates = RATES): Promise<Tallies> {
+    const loops = Object.entries(rates).map(([kind, rate]) => {
       // The bound exceeds the requests that can be open, so a wait omits none.
       const loop = openLoop(rate, () => this.visit(kind as Kind), (2 * rate * TIMEOUT_MS) / 1000);
       return { kind, loop };
@@ -55,30 +64,40 @@ export class BlogVisitor {
   async visit(kind: Kind): Promise<void> {
     const id = randomUUID();
     if (kind === "page") {
-      await this.#send("/api/articles");
+      await this.#send(ARTICLES);
     } else if (kind === "upload") {
-      this.#uploads.set(JSON.parse(await this.#send("/api/uploads", id)).url, id);
+      const { url } = JSON.parse(await this.#send("/api/uploads", id));
+      this.#ledger.add({ kind, id, path: url, at: Date.now() });
     } else {
-      await this.#send("/api/articles", JSON.stringify({ title: id, author: "visitor", body: id }));
-      this.#titles.push(id);
+      await this.#send(ARTICLES, JSON.stringify({ title: id, author: "visitor", body: id }));
+      this.#ledger.add({ kind, id, path: ARTICLES, at: Date.now() });
     }
   }
 
-  /** Returns the acknowledged articles and uploads that the blog no longer serves. */
-  async lost(): Promise<{ readonly articles: string[]; readonly uploads: string[] }> {
-    const titles = new Set<string>();
-    for (let query = "", more = true; more;) {
-      const page = JSON.parse(await this.#send(`/api/articles${query}`));
-      for (const { title } of page.articles) titles.add(title);
+  /**
+   * Returns the acknowledged writes that the blog no longer serves, and removes them from the ledger. `since` leaves out
+   * the writes that were acknowledged before that time.
+   */
+  async takeLost(since = 0): Promise<Write[]> {
+    const due = this.#ledger
+      .values()
+      .filter(({ at }) => at >= since)
+      .toArray();
+    const titles = new Set(due.filter(({ kind }) => kind === "article").map(({ id }) => id));
+    for (let query = "", more = true; more && titles.size > 0;) {
+      const page = JSON.parse(await this.#send(`${ARTICLES}${query}`));
+      for (const { title } of page.articles) titles.delete(title);
       query = `?before=${page.articles.at(-1)?.id}`;
       more = page.more;
     }
-    const uploads: string[] = [];
-    for (const [path, content] of this.#uploads) {
-      const served = await this.#send(path).catch(String);
-      if (served !== content) uploads.push(`${path}: ${served}`);
+    const lost: Write[] = [];
+    for (const write of due) {
+      const { id, kind, path } = write;
+      const isLost = kind === "article" ? titles.has(id) : (await this.#send(path).catch(String)) !== id;
+      if (isLost) lost.push(write);
     }
-    return { articles: this.#titles.filter((title) => !titles.has(title)), uploads };
+    for (const write of lost) this.#ledger.delete(write);
+    return lost;
   }
 
   /** Sends a GET, or a POST of `body`, on a new connection. Returns the body of a successful response. */

@@ -9,7 +9,7 @@ export const ROOT = join(import.meta.dirname, "../..");
 const BESIDE_CODE = [
   "{libs,services}/*/{src,testing}",
   "deploy",
-  "test/{bench,chaos,differential,faults,guarantees,guards,mutation,protos,runner,sim}",
+  "test/{bench,chaos,differential,faults,guarantees,guards,month,mutation,protos,runner,sim}",
 ];
 
 const COMPONENT = ".component.test.ts";

@@ -197,6 +197,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   faults: [...STORES, "faketime", "git", "mkfs.ext4", "mount", "nsenter", "ps"],
   fresh: ["containers", "debootstrap", "git"],
   guards: ["containers", "/usr/bin/python3", "age", "mount", "rclone", "restic", "rsync"],
+  month: [...E2E, "mkfs.ext4", "mount", "rclone", "restic", "rsync"],
   soak: E2E,
 };
 

@@ -63,6 +63,7 @@ export const SUITES: readonly Suite[] = [
   vitestSuite("applications", "eight real applications move in from Docker, meet faults, and move out: -t NAME"),
   scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
   scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks: --minutes N, --seed N"),
+  scriptSuite("month", "the blog through an upgrade and two hours of ordinary days: --minutes N, --seed N"),
   scriptSuite("fuzz", "mutated requests, packets and files; in no tier: [TARGET...] [--minutes N]"),
   scriptSuite(
     "conformance",

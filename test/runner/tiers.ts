@@ -131,6 +131,7 @@ const ROTATION: readonly Command[] = [
   ["applications"],
   ["chaos", "--seed=1", "--rounds=28"],
   ["soak"],
+  ["month"],
 ];
 
 /** The stages of each tier, and the items that it leaves to another tier. */

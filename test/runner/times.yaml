@@ -7,6 +7,7 @@ differential: unmeasured
 faults --ci: 44
 fresh: unmeasured
 guards: unmeasured
+month: unmeasured
 sim --ci --seeds=100: 70
 sim --seeds=1000: unmeasured
 sim-control --ci: 29

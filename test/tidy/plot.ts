@@ -3,12 +3,12 @@ import { type Figure, median } from "../bench/report/figures.ts";
 import { ENOUGH, QUIET_RATE, QUIET_SECONDS, RUSH_RATE, type Round } from "../bench/rush/round.ts";
 import type { Loss } from "../bench/swarm.ts";
 
-const WIDTH = 690;
+export const WIDTH = 690;
 const ROW = 22;
 const TOP = 44;
 const LEFT = 260;
 const RIGHT = 640;
-const COLORS = { ahead: "#2b6cb0", behind: "#c05621" };
+export const COLORS = { ahead: "#2b6cb0", behind: "#c05621" };
 
 /** A line of the benchmark. The first line of a part has its setup, and the others have a figure. */
 interface Line {
@@ -42,13 +42,13 @@ function rowsOf(title: string, text: string, unit: "1/s" | "s"): Row[] {
   ];
 }
 
-const label = (x: number, y: number, anchor: string, text: string): string =>
+export const label = (x: number, y: number, anchor: string, text: string): string =>
   `<text x="${x}" y="${y}" text-anchor="${anchor}">${text}</text>`;
 
-const heading = (y: number, text: string): string => `<text x="8" y="${y}" font-weight="bold">${text}</text>`;
+export const heading = (y: number, text: string): string => `<text x="8" y="${y}" font-weight="bold">${text}</text>`;
 
 /** The background is opaque, so that the image is also readable on a dark page. */
-const image = (height: number, elements: readonly string[]): string =>
+export const image = (height: number, elements: readonly string[]): string =>
   [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="12">`,
     `<rect width="100%" height="100%" fill="#fff"/>`,

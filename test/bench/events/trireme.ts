@@ -35,10 +35,10 @@ const apply = (args: readonly string[], env = {}): Promise<string> => command(["
 
 const machinesOf = async (selector: string): Promise<string[]> =>
   (await livePods(selector, "blog")).filter(isReady).map(({ spec }) => spec.nodeName);
-const uploadsMachine = async (): Promise<string> => (await machinesOf("app.kubernetes.io/name=backend"))[0]!;
+export const uploadsMachine = async (): Promise<string> => (await machinesOf("app.kubernetes.io/name=backend"))[0]!;
 
 /** Waits until all machines and pods are ready, and the uploads have a fresh copy. */
-function untilProtected(): Promise<void> {
+export function untilProtected(): Promise<void> {
   return until("the blog is protected", async () => {
     for (const node of (await getJson("nodes")).items) expectThat(isReady(node), `${node.metadata.name} is not ready`);
     for (const { metadata, spec, status } of (await getJson("deployments,statefulsets", "-n", "blog")).items)

@@ -30,7 +30,7 @@ async function expectUnnoticed(name: string, event: () => Promise<unknown>, mayF
   console.log(`${name}: ${JSON.stringify(tallies)}`);
   expect(tallies).toMatchObject({ page: { errors: [] }, upload: { errors: [] } });
   expect(tallies.article.failed).toBeLessThanOrEqual(mayFail);
-  expect(await visitor.lost()).toEqual({ articles: [], uploads: [] });
+  expect(await visitor.takeLost()).toEqual([]);
 }
 
 beforeAll(async () => {
