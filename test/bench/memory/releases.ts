@@ -38,7 +38,7 @@ function composeFile(project: number, version: number): string {
     image: BUSYBOX_IMAGE,
     command: ["sh", "-c", "hostname >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"],
     environment: { VERSION: String(version) },
-    ports: [`${24_000 + project}:8080`],
+    ports: [`${29_700 + project}:8080`],
     stop_grace_period: "0s",
     deploy: { update_config: { monitor: "0s" } },
   };
