@@ -71,7 +71,7 @@ describe.concurrent("a compose project", { timeout: 600_000 }, () => {
     expect(await type("tri logs --no-log-prefix --tail 2 worker")).toBe("exit 2\nstarted\n");
     expect(
       await type(
-        "tri logs -f --since 1h --no-log-prefix worker >log & until grep -q 2 log; do sleep 1; done; kill $!; cat log",
+        "tri logs -f --since 1h --no-log-prefix worker >log & until grep -qs 2 log; do sleep 1; done; kill $!; cat log",
       ),
     ).toMatch(/^started\nexit 1\nstarted\nexit 2\n/);
     await exit("worker", 0);
