@@ -3,7 +3,7 @@
 libs/compose/src/convert/storage/binds.ts:
   --switch-volumes: test/guards/commands.component.test.ts
 libs/compose/src/convert/storage/claims.ts:
-  tri delete pvc: test/guards/commands.component.test.ts
+  tri delete volume: test/guards/commands.component.test.ts
 libs/compose/src/convert/storage/classes.ts:
   tri volume move: test/e2e/storage/compose-classes.test.ts
 libs/compose/src/convert/storage/standbys.ts:
@@ -24,7 +24,7 @@ libs/diagnosis/src/claim.ts:
   kubectl replace: test/e2e/observability/why.test.ts
 libs/contracts/src/volumes/folder-owners.ts:
   tri down: test/guards/folders.component.test.ts
-  tri delete pvc: test/guards/folders.component.test.ts
+  tri delete volume: test/guards/folders.component.test.ts
   tri delete pv: null
 libs/diagnosis/src/remedies.ts:
   tri volume move: test/e2e/storage/backups.test.ts
@@ -45,7 +45,7 @@ services/cli/src/kubectl/history/select.ts:
 services/cli/src/kubectl/pods/post-mortems.ts:
   tri undo: null
 libs/operations/src/recovery.ts:
-  tri delete pvc: test/e2e/operations/lost-data.test.ts
+  tri delete volume: test/e2e/operations/lost-data.test.ts
 services/cli/src/projects/project/deploy.ts:
   --volumes: test/guards/commands.component.test.ts
 services/cli/src/projects/project/fill.ts:

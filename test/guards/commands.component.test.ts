@@ -185,7 +185,7 @@ describe("apply", () => {
     await apply("");
     const annotations = { [VOLUME_ANNOTATIONS.source]: "folder:./a\nfolder:./b", [VOLUME_ANNOTATIONS.folder]: "/a" };
     await claims().create({ metadata: { name: "both", annotations }, spec: SPEC });
-    await run(await advice(apply("./a:/a, ./b:/b"), /tri delete pvc [^`]+/));
+    await run(await advice(apply("./a:/a, ./b:/b"), /tri delete volume [^`]+/));
     await apply("./a:/a, ./b:/b");
   });
 

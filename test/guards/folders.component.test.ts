@@ -85,7 +85,7 @@ it("keeps the folder of a database for a project that is down, until the advised
   await run(`tri down -p ${first}`);
   const error = await apply(second, "web", `${outside}:/data`).catch(String);
   expect(error).toContain(refusal());
-  const [, down, remove] = /`(tri down [^`]+)` and `(tri delete pvc [^`]+)`/.exec(error)!;
+  const [, down, remove] = /`(tri down [^`]+)` and `(tri delete volume [^`]+)`/.exec(error)!;
   await run(down!);
   await run(remove!);
   await expect.poll(() => phaseOf(first)).toBe("Released");

@@ -22,7 +22,7 @@ it("names the taint for a StatefulSet's pod on an unreachable node", () => {
 
 it.each([
   [TAINT, { nfs: {} }, NODES],
-  ["kubectl delete pod old --force", { nfs: {} }, NODES.slice(1)],
+  ["tri delete pod old --force", { nfs: {} }, NODES.slice(1)],
   ["tri describe volumeattachments", { csi: { driver: "ebs.csi.aws.com" } }, NODES],
 ])("names `%s` for a replacement that waits for its volume", (command, source, nodes) => {
   const pods = [pod("old", { nodeName: "n1" }), pod("new", {})];

@@ -27,7 +27,7 @@ export function diagnoseFailover(facts: Facts, pod: Pod): Diagnosis | undefined 
   const failover = failoverOf(pod, { volumes, drivers, nodes });
   if (node === undefined) {
     if (details.length === 0 && failover !== "detach") return undefined;
-    const fixes = [fixIn(pod, confirm, sh`kubectl delete pod ${pod.metadata.name} --force`)];
+    const fixes = [fixIn(pod, confirm, sh`tri delete pod ${pod.metadata.name} --force`)];
     return problem(pod, "keeps its volumes on a node that has been removed", { details, fixes });
   }
   const causes = [diagnoseNode(node)];

@@ -27,13 +27,13 @@ export function jobFindings(context: Context, workload: Workload): Finding[] {
   const failed = failedRunOf(cronJob, jobs, context.now);
   if (failed !== undefined) {
     const { lastTransitionTime: since } = finishedCondition(failed.status)!;
-    const summary = `the scheduled job ${name} is failing`;
+    const summary = `the scheduled service ${name} is failing`;
     const { reason, fix } = explainFailure(cronJob, failed, pods);
     const end = isComposeService(cronJob) ? `; ${UNTIL_SUCCESS}` : "";
     return [{ ...base, type: "JobFailed", summary, reason: `${reason}${end}`, fix, ...ofNode, since }];
   }
   const delay = explainDelay(context, workload);
-  return delay ? [{ ...base, type: "JobLate", summary: `the scheduled job ${name} is late`, ...delay, ...ofNode }] : [];
+  return delay ? [{ ...base, type: "JobLate", summary: `the scheduled service ${name} is late`, ...delay, ...ofNode }] : [];
 }
 
 function explainFailure(cronJob: CronJob, failed: Job, pods: readonly Pod[]): Explanation {

@@ -88,7 +88,7 @@ async function deletePodsOn(client: Api, node: string, note: Print): Promise<Pod
     const { name, namespace } = pod.metadata;
     if (holdsVolumes(pod) && boundVolumesOf(pod, volumes).some((one) => isUnfenceable(one, drivers))) {
       writers.push(pod);
-      const command = `kubectl delete pod ${name} -n ${namespace} --force`;
+      const command = `tri delete pod ${name} -p ${namespace} --force`;
       note(`warning: pod ${name} may still write its volume; once ${node} is powered off, run \`${command}\``);
     } else await ignoring("NotFound", client.resource<Pod>(PODS, namespace).delete(name, { gracePeriodSeconds: 0 }));
   }

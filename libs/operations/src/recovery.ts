@@ -186,7 +186,7 @@ export function unsavedProblem(volume: api.PersistentVolume): Problem {
     message: `the volume has no backup; ${copy}${partial ? `. ${partial}` : ""}`,
     fix:
       `join ${homeOf(volume)} again with that folder. To start without the data, run\n` +
-      `\`tri delete pvc ${claimRef?.name} -p ${claimRef?.namespace}\`, and apply the project again`,
+      `\`tri delete volume ${claimRef?.name} -p ${claimRef?.namespace}\`, and then \`tri up\``,
   };
 }
 
@@ -195,6 +195,6 @@ export function writerProblem({ metadata: { name, namespace }, spec }: api.Pod):
     id: "conflict",
     place: `${namespace}/${name}`,
     message: "the pod may still write its volume, so its replacement waits",
-    fix: `once ${spec.nodeName} is powered off, run \`kubectl delete pod ${name} -n ${namespace} --force\``,
+    fix: `once ${spec.nodeName} is powered off, run \`tri delete pod ${name} -p ${namespace} --force\``,
   };
 }

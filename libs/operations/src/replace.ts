@@ -39,7 +39,7 @@ const CANCEL = JSON.stringify({ spec: { replace: NO_REQUEST } });
 
 const apiOf = ({ client, namespace }: Claim) =>
   client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
-const placeOf = ({ name }: Claim): string => `persistentvolumeclaim/${name}`;
+const placeOf = ({ name }: Claim): string => `volume/${name}`;
 
 export function moveClaims(
   client: Api,

@@ -128,7 +128,7 @@ afterAll(async () => {
 });
 
 it("an import replaces data only on request, and only with a complete source", async () => {
-  expect(await triOk("volume", "import", "spare", "old")).toContain("persistentvolumeclaim/spare created");
+  expect(await triOk("volume", "import", "spare", "old")).toContain("volume spare: created");
   expect(await triFails("volume", "import", "spare", "source")).toMatch(/is not empty[^]*--replace/);
   await sh("tar -czf source.tar.gz -C source .; tar -cf - -C source ./a/b | head -c 1024 > cut.tar");
   expect(await triFails("volume", "import", "spare", "cut.tar", "--replace")).toContain("it is truncated");

@@ -176,7 +176,7 @@ describe.concurrent("faults of projects", LONG, () => {
     await ok(project("reports", { store: REDIS, count: { ...REDIS, command: [], restart: "no", ...job } }));
     await shell("reports", "store", "redis-cli set runs many");
     const nextRun = Math.ceil(Date.now() / 60_000) * 60_000;
-    const incident = await reported("reports/job/count", /the scheduled job count is failing since/, nextRun);
+    const incident = await reported("reports/job/count", /the scheduled service count is failing since/, nextRun);
     expect(await type(incident.fix)).toContain("not an integer");
     await shell("reports", "store", "redis-cli del runs");
     await onCall.resolved(incident);

@@ -91,7 +91,7 @@ it("recovers from the loss of a node, except for a volume without a copy", { tim
   await ok("tri get node node1");
 
   await ok(`${command} --yes >output & until grep -q '^volume .*: ' output; do kill -0 $!; sleep 0.1; done; kill $!`);
-  await ok(advised(await exits(1, `${command} --yes`), "tri delete pvc"));
+  await ok(advised(await exits(1, `${command} --yes`), "tri delete volume"));
   await ok(advised(await ok("tri apply -f late"), "tri backup now"));
   await ok(`${command} --yes`);
   // The folder has outlasted the node, and keeps its newer data.

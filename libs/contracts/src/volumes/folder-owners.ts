@@ -111,7 +111,7 @@ export function describeRival({ path, project }: VolumeFolder): string {
 /** Returns the advice that ends the hold of a project on its folder. */
 export function adviseHandover({ claim, project, volume: { metadata, spec } }: VolumeFolder): string {
   const commands = spec.claimRef?.uid
-    ? `\`tri down -p ${project}\` and \`tri delete pvc ${claim} -p ${project}\``
+    ? `\`tri down -p ${project}\` and \`tri delete volume ${claim} -p ${project}\``
     : `\`tri delete pv ${metadata.name}\``;
   return `if ${project} no longer needs the folder, run ${commands}; the files stay`;
 }

@@ -127,7 +127,7 @@ describe("a folder of a machine", () => {
 
   it("is handed over by deleting its claim, or its volume if it was never bound", () => {
     expect(heldFolders([folder(), folder({}, RESERVED)]).map((one) => adviseHandover(one).match(/`.*?`/g))).toEqual([
-      ["`tri down -p shop`", "`tri delete pvc data -p shop`"],
+      ["`tri down -p shop`", "`tri delete volume data -p shop`"],
       ["`tri delete pv pv`"],
     ]);
   });

@@ -113,11 +113,12 @@ async function namespaceConflict(send: Send, change: Change): Promise<string | u
   if (!name) return undefined;
   const live = await orForbidden(read(send, objectPath({ apiVersion: "v1", resource: "namespaces", name })));
   if (live === "forbidden") return undefined;
+  const subject = `${change.release === undefined ? "Namespace" : "The project"} ${name}`;
   if (live === undefined || live.metadata.deletionTimestamp !== undefined) {
-    return `Namespace ${name} has been deleted. Undo its deletion first.`;
+    return `${subject} has been deleted. Undo its deletion first.`;
   }
   if (await isNamespaceOf(send, change, live)) return undefined;
-  return `Namespace ${name} has been deleted and created again since, and may belong to another user.`;
+  return `${subject} has been deleted and created again since, and may belong to another user.`;
 }
 
 /** Whether a change happened in this Namespace, or in the one from which it was restored. */

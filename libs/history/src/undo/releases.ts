@@ -3,7 +3,7 @@ import { CONFIG_CHECKSUM } from "@trireme/contracts";
 import type { Change, ChangeObjects } from "../changes.ts";
 import { isOfRevision } from "../commands.ts";
 import { fieldAt } from "./fields.ts";
-import { builtInKind, describeObject } from "./state.ts";
+import { builtInKind, describeChanged } from "./state.ts";
 
 const HELM_RECORD = /^sh\.helm\.release\.v1\.(.+)\.v\d+$/;
 const CHECKSUM = ["spec", "template", "metadata", "annotations", CONFIG_CHECKSUM];
@@ -17,11 +17,13 @@ export function needsRollback({ fields, release }: Change): boolean {
 }
 
 /** Returns why only a rollback of its release can revert a change, or undefined. */
-export function releaseConflict({ change: { object, verb }, before, after }: ChangeObjects): string | undefined {
-  const name = describeObject(object);
+export function releaseConflict(objects: ChangeObjects): string | undefined {
+  const { change, before, after } = objects;
+  const { object, verb } = change;
+  const name = describeChanged(objects);
   const rollback = `Use \`tri rollback ${object.namespace}\`.`;
   if (verb === "update" && fieldAt(before, CHECKSUM) !== fieldAt(after, CHECKSUM)) {
-    return `${name} was changed together with its Secrets or ConfigMaps, which an undo would not revert. ${rollback}`;
+    return `${name} was changed together with its secrets or files, which an undo would not revert. ${rollback}`;
   }
   if (builtInKind(object) !== "Secret") return undefined;
   if (isOfRevision({ object })) return `${name} records a release of a compose project. ${rollback}`;

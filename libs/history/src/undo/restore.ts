@@ -24,6 +24,7 @@ import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
 import {
   builtInKind,
+  describeChanged,
   describeObject,
   desiredState,
   hasProvisionedVolume,
@@ -144,12 +145,12 @@ export function decideRestore(
 ): Decision {
   const obstacles = roots.flatMap((root) => {
     const obstacle = obstacleOf(root);
-    return obstacle === undefined ? [] : `${describeObject(root.change.object)} ${obstacle}.`;
+    return obstacle === undefined ? [] : `${describeChanged(root)} ${obstacle}.`;
   });
   if (obstacles.length > 0) return refusal(...obstacles);
   const terminating = [...roots, ...dependents].filter(({ live }) => live?.metadata.deletionTimestamp !== undefined);
   if (terminating.length > 0) {
-    const conflicts = terminating.map(({ change }) => `${describeObject(change.object)} is still terminating.`);
+    const conflicts = terminating.map((one) => `${describeChanged(one)} is still terminating.`);
     return { ...refusal(...conflicts), isWaiting: true };
   }
   const finished = dependents.filter(isFinished);
@@ -165,12 +166,12 @@ export function decideRestore(
   for (const { change, live } of restored) uids.set(change.object.uid, live?.metadata.uid ?? change.object.uid);
   const decisions = restored.map((one) => restoreOne(one, uids));
   const steps = decisions.flatMap((one) => one.steps);
-  if (steps.length === 0) return nothingLeft(`${describeObject(roots[0]!.change.object)} has already been restored.`);
+  if (steps.length === 0) return nothingLeft(`${describeChanged(roots[0]!)} has already been restored.`);
   // The pods of a compose project have no tokens.
   const isProject = roots.some(({ before: { metadata } }) => metadata.labels?.[PART_OF_LABEL] === metadata.name);
   const losses = [
     ...decisions.flatMap((one) => one.losses).filter((loss) => !isProject || loss !== LOST_TOKENS),
-    ...finished.map(({ change }) => `${describeObject(change.object)} had finished, and is not run again.`),
+    ...finished.map((one) => `${describeChanged(one)} had finished, and is not run again.`),
     ...bindings.map(({ change }) => `${describeObject(change.object)} grants access: undo change ${change.id} for it.`),
   ];
   return { steps, losses: [...new Set(losses)], conflicts: [] };
@@ -265,7 +266,7 @@ export function dependsOn({ object, desired }: UndoStep, failed: UndoStep): bool
 function restoreOne(deleted: Deleted, uids: ReadonlyMap<string, string>): Pick<Decision, "steps" | "losses"> {
   const { change, before, live, managedFields } = deleted;
   const { object } = change;
-  const name = describeObject(object);
+  const name = describeChanged(deleted);
   // With a reference to the pod of its replica, the claim would be deleted again.
   const removedPod = scaledSetOf(before) && controllerOf(before);
   const references = (before.metadata.ownerReferences ?? []).filter((owner) => owner !== removedPod);
@@ -314,7 +315,7 @@ function restoreData(
   const holder = volume?.spec.claimRef?.uid;
   if (volume === undefined || isDiscarded(volume) || (holder !== undefined && holder !== change.object.uid)) {
     const result = isProvisioned ? "starts empty" : "stays pending";
-    return loss(`${result}: its volume ${volumeName} has been removed or bound to another claim`);
+    return loss(`${result}: its data in ${volumeName} has been removed, or is in use elsewhere`);
   }
   if (holder !== undefined && isProvisioned && volume.metadata.annotations?.[VOLUME_NAMESPACE] !== undefined) {
     return { steps: [], losses: [], desired };

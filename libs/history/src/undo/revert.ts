@@ -1,8 +1,17 @@
 /** Decides the undo of a create or an update. */
 import { type KubeObject, type StatefulSet, isStricter, podSecurityPolicy } from "@trireme/api";
+import { keyOfField } from "@trireme/release";
 import type { ChangeObjects } from "../changes.ts";
 import { type Path, differences, fieldAt, formatPaths, overlaps, withFieldsOf } from "./fields.ts";
-import { builtInKind, describeObject, desiredState, driftOf, recordedState, revertedStatus } from "./state.ts";
+import {
+  builtInKind,
+  describeChanged,
+  desiredState,
+  driftOf,
+  isInProject,
+  recordedState,
+  revertedStatus,
+} from "./state.ts";
 import type { UndoPlan } from "./types.ts";
 
 const ENFORCE = "pod-security.kubernetes.io/enforce";
@@ -20,11 +29,13 @@ export function nothingLeft(...conflicts: string[]): Decision {
 
 /** `later` has the changes of the object since, newest first. */
 export function decideRevert(
-  { change, before, after, managedFields }: ChangeObjects,
+  objects: ChangeObjects,
   live: KubeObject | undefined,
   later: readonly ChangeObjects[],
 ): Decision {
-  const name = describeObject(change.object);
+  const { change, before, after, managedFields } = objects;
+  const name = describeChanged(objects);
+  const format = isInProject(objects) ? formatKeys : formatPaths;
   if (live === undefined || live.metadata.deletionTimestamp !== undefined) {
     const reason = `${name} has been deleted since.`;
     return before === undefined ? nothingLeft(reason) : refusal(`${reason} Undo the deletion first.`);
@@ -47,7 +58,7 @@ export function decideRevert(
   if (edited.length > 0) {
     const author = edited.map(authorOf).find(Boolean);
     const fix = author === undefined ? "" : ` Undo change ${author.id} of ${author.user || "an unknown user"} first.`;
-    return refusal(`${name} has changed since, in ${formatPaths(edited)}.${fix}`);
+    return refusal(`${name} has changed since, in ${format(edited)}.${fix}`);
   }
   if (before === undefined) {
     const losses = builtInKind(live) === "PersistentVolumeClaim" ? [`${name} is deleted with its data.`] : [];
@@ -57,13 +68,18 @@ export function decideRevert(
   const kept = changed.filter((path) => drift.some((other) => overlaps(path, other)));
   const reverted = changed.filter((path) => !kept.includes(path));
   const desired = desiredState(withFieldsOf(current, before, reverted));
-  const losses = kept.length === 0 ? [] : [`A controller has since set ${formatPaths(kept)} of ${name}, which stays.`];
+  const losses = kept.length === 0 ? [] : [`A controller has since set ${format(kept)} of ${name}, which stays.`];
   if (differences(current, desired).length === 0) return nothingLeft(...losses, `Nothing is left to undo in ${name}.`);
   const obstacle = irreversible(current, reverted) ?? weakenedSecurity(current, desired);
   if (obstacle !== undefined) return refusal(`${name} ${obstacle}.`);
   if (deletesClaims(current, desired)) losses.push(`${name} deletes the claims of the replicas that it loses.`);
   const status = revertedStatus(before, after);
   return { steps: [{ verb: "update", object, current, desired, status, managedFields }], losses, conflicts: [] };
+}
+
+/** Returns the keys of a compose file that set these fields. */
+function formatKeys(paths: readonly Path[]): string {
+  return [...new Set(paths.map((path) => keyOfField(path.join("."))))].join(", ");
 }
 
 function deletesClaims(current: KubeObject, desired: KubeObject): boolean {

@@ -11,7 +11,14 @@ import {
   type Secret,
   type Service,
 } from "@trireme/api";
-import { RESTORED_FROM, namespaceIdentity, ADOPTED_REVISIONS, ownAnnotations } from "@trireme/contracts";
+import {
+  ADOPTED_REVISIONS,
+  RESTORED_FROM,
+  isFromComposeFile,
+  nameInFile,
+  namespaceIdentity,
+  ownAnnotations,
+} from "@trireme/contracts";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";
@@ -71,6 +78,19 @@ export function builtInKind({ apiVersion = "", kind = "" }: Pick<KubeObject, "ap
 /** Returns a name such as `Deployment shop/web`. */
 export function describeObject({ kind, namespace, name }: Pick<ObjectRef, "kind" | "namespace" | "name">): string {
   return `${kind} ${namespace ? `${namespace}/` : ""}${name}`;
+}
+
+/** Whether a change is part of a release, or concerns an object of a compose file. */
+export function isInProject({ change, before, after, managedFields = [] }: ChangeObjects): boolean {
+  const object = (before ?? after)!;
+  const managed = withField(object, ["metadata", "managedFields"], managedFields);
+  return change.release !== undefined || isFromComposeFile(managed);
+}
+
+/** Names the object of a change: in a project as its file does, and otherwise with its kind. */
+export function describeChanged(objects: ChangeObjects): string {
+  const { change, before, after } = objects;
+  return isInProject(objects) ? nameInFile((before ?? after)!) : describeObject(change.object);
 }
 
 /** Returns an object without its status and without the fields that the server and its controllers maintain. */

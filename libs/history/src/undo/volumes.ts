@@ -4,18 +4,19 @@ import { type ReplaceRequest, replaceRequestOf } from "@trireme/contracts";
 import type { ChangeObjects } from "../changes.ts";
 import { withField } from "./fields.ts";
 import { type Decision, refusal } from "./revert.ts";
-import { builtInKind, describeObject, desiredState } from "./state.ts";
+import { builtInKind, describeChanged, desiredState } from "./state.ts";
 
 const requestOf = (claim: KubeObject) => replaceRequestOf(claim as PersistentVolumeClaim);
 
 /** Returns a request for the folders that the change has replaced, or undefined if it is another kind of change. */
-export function decideVolumeUndo({ change, before, after }: ChangeObjects, live?: KubeObject): Decision | undefined {
+export function decideVolumeUndo(objects: ChangeObjects, live?: KubeObject): Decision | undefined {
+  const { change, before, after } = objects;
   if (!before || !after || !live || builtInKind(live) !== "PersistentVolumeClaim") return undefined;
   if (jsonEqual(requestOf(before), requestOf(after))) return undefined;
   // Reverting the removal of a request would run it again.
   const done = requestOf(after) ?? requestOf(before);
   if (done === undefined) return undefined;
-  const name = describeObject(change.object);
+  const name = describeChanged(objects);
   if (requestOf(live) !== undefined) return refusal(`${name} is busy with a restore, import or move.`);
   if (done.source === "move" || done.source === "class")
     return refusal(`A move changes no data. To move ${name} back, use tri volume move.`);

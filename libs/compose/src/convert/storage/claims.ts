@@ -42,8 +42,8 @@ export function claimFor(context: Context, { existing: own, names, wanted, ...re
   const existing = reused ?? free.find((one) => one === own) ?? (request.nfs ? undefined : imported);
   // The users of the namespace can write the annotation with the folder, so its path must never reach a new claim.
   if (existing === undefined && own?.folder !== undefined) {
-    const fix = `delete the claim, which keeps the folder: \`tri delete pvc ${own.name} -p ${context.project.name}\``;
-    request.definition.fail(`the claim ${own.name} is recorded for two different volumes`, fix, "data");
+    const fix = `delete the volume, which keeps the folder: \`tri delete volume ${own.name} -p ${context.project.name}\``;
+    request.definition.fail(`the volume ${own.name} is recorded for two different mounts`, fix, "data");
   }
   const claim: Claim = {
     ...request,

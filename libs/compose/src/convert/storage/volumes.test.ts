@@ -332,7 +332,7 @@ it("never takes the folder of a new claim from the annotations of another", () =
   const annotations = { [VOLUME_ANNOTATIONS.source]: "folder:./one\nfolder:./two", [VOLUME_ANNOTATIONS.folder]: "/" };
   const claims = [{ metadata: { name: "forged", annotations }, spec: {} }];
   const apply = () => applied({ db: "volumes: [./one:/one, ./two:/two]" }, { claims, machine: HERE });
-  expect(refusal(apply)).toContain("the claim forged is recorded for two different volumes");
+  expect(refusal(apply)).toContain("the volume forged is recorded for two different mounts");
 });
 
 describe("writers of a volume", () => {

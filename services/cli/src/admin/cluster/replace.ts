@@ -179,7 +179,7 @@ export async function finishReplacement(
     `tri delete configmap ${quote(legacyName(name), "-n", NAMESPACE, "--ignore-not-found", OWN_CLUSTER)}`,
   );
   return lacking.map(({ metadata }) => {
-    const fix = `see \`tri why statefulset/${metadata.name} -n ${metadata.namespace}\``;
+    const fix = `see \`tri why ${metadata.name} -p ${metadata.namespace}\``;
     return { id: "not-ready", message: `${metadata.namespace}/${metadata.name} still lacks a standby`, fix };
   });
 }

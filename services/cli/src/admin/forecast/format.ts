@@ -13,7 +13,7 @@ export function formatForecast({
   const pending = moves.flatMap((one) =>
     one.pending === undefined ? [] : [`${one.workload} (${one.namespace}): ${one.pending}`],
   );
-  const availability = unavailable.length === 0 ? " No workload would lose ready pods." : "";
+  const availability = unavailable.length === 0 ? " No service would lose ready pods." : "";
   return [
     table(
       "Pods",

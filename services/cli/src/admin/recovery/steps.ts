@@ -13,7 +13,7 @@ export async function awaitWorkloads(access: Access, progress: Progress, namespa
   const { client } = access;
   const list = async (resources: readonly object[]) =>
     (await listTargets(client, resources)).filter(({ object }) => namespaces?.has(object.metadata.namespace) ?? true);
-  await waitUntil("the status of workloads no longer counts the lost pods", async () => {
+  await waitUntil("the status of services no longer counts the lost pods", async () => {
     const ready = (await listAll(client, api.PODS)).filter(api.isPodReady).map(({ metadata }) => metadata);
     return (await list(WORKLOADS)).every(({ object }) => {
       const { metadata, spec } = object as api.Deployment;

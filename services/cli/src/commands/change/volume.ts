@@ -28,15 +28,15 @@ import { confirmRestore, confirmUnless } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
 const HELP = `
-VOLUME is a claim, a service, or SERVICE:/PATH. It is looked up in the project of the current
+VOLUME is a volume, a service, or SERVICE:/PATH. It is looked up in the project of the current
 folder. Backups and --to need \`tri backup enable\`. A restore, import or move fills a new folder
 first, and then restarts the pods. \`tri undo\` reverts a restore or an import for a day.`;
 
 const IMPORT_HELP = `
 The volume keeps its data and its pods until all of the source has arrived. A
-missing claim is created. Owners, modes, times and links are kept.`;
+missing volume is created. Owners, modes, times and links are kept.`;
 
-const VOLUME = ["<volume>", "a claim, a service, or SERVICE:/PATH"] as const;
+const VOLUME = ["<volume>", "a volume, a service, or SERVICE:/PATH"] as const;
 
 interface RestoreOptions extends ScopeOptions {
   readonly snapshot?: string;
@@ -87,7 +87,7 @@ export function volumeCommand(): Command {
 function backupCommand(): Command {
   const command = new Command("backup")
     .description("back up all volumes of the project now, like tri backup now")
-    .argument("[volume]", "a claim, a service, or SERVICE:/PATH that the backup must include");
+    .argument("[volume]", "a volume, a service, or SERVICE:/PATH that the backup must include");
   return withScope(command).action((word: string | undefined, options: ScopeOptions) =>
     withClient(options, async (access) => {
       const named = word === undefined ? undefined : await findVolume(access, word, { ...options, mayBeSeveral: true });
@@ -162,7 +162,7 @@ function importCommand(): Command {
     .argument(...VOLUME)
     .argument("<source>", "a folder, a tar archive (also with gzip), - for stdin, or docker:NAME")
     .option("--replace", "overwrite the data in the volume")
-    .option("--size <quantity>", "size of the claim if it is created (default: 10Gi)")
+    .option("--size <quantity>", "size of the volume if it is created (default: 10Gi)")
     .addHelpText("after", IMPORT_HELP);
   return withScope(command).action((word: string, from: string, options: ImportOptions) =>
     withClient(options, async (access) => {
@@ -170,7 +170,7 @@ function importCommand(): Command {
       const volume = await findVolume(access, word, { ...options, mayBeNew: true });
       if (!volume.existing.includes(volume.name)) {
         await createClaim(volume, options.size);
-        printLine(`persistentvolumeclaim/${volume.name} created (${volume.namespace})`);
+        printLine(`volume ${volume.name}: created in ${volume.namespace}`);
       }
       const replace = options.replace === true;
       const progress = createProgress();

@@ -105,7 +105,7 @@ export function runCommand(): Command {
     .option("-p, --publish <port>", "publish a port, e.g. 8080:80; repeatable", collect)
     .option("-P, --service-ports", "publish the ports of the service")
     .option("--use-aliases", "also receive the traffic of the deployed service")
-    .option("-v, --volume <source:path[:ro]>", "also mount a claim, or a path of this machine; repeatable", collect)
+    .option("-v, --volume <source:path[:ro]>", "also mount a volume, or a path of this machine; repeatable", collect)
     .option("--rm", "wait for the command, then delete the pod")
     .option("--attach", "wait for the command and print its output (default without --image)")
     .option("-d, --detach", "do not wait for the command")

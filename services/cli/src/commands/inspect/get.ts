@@ -89,7 +89,7 @@ async function get(scope: Scope, references: readonly Reference[], options: GetO
   }
   if (targets.length > 0 || !isTable(options.output) || options.ignoreNotFound) return;
   if (scope.namespace === undefined || !references[0]?.resource.namespaced) return printNote("No resources found.");
-  const projects = (await scope.projects()).map((name) => `-n ${name}`).join(" or ");
+  const projects = (await scope.projects()).map((name) => `-p ${name}`).join(" or ");
   printNote(
     `No resources found in ${scope.namespace} namespace.${projects && ` For a compose project, add ${projects}.`}`,
   );

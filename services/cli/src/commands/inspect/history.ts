@@ -2,6 +2,7 @@ import { PROJECTS, type Project, type ProjectRestore, type PersistentVolumeClaim
 import { errorFrom, pollUntil, sleep } from "@trireme/base";
 import { commandHeaders, replaceRequestOf } from "@trireme/contracts";
 import {
+  type ChangeObjects,
   type Send,
   type UndoPlan,
   byObject,
@@ -29,6 +30,7 @@ import {
   type DiffStyle,
   commandRows,
   describeChange,
+  formatCommand,
   formatDifference,
   formatUndo,
   shownUser,
@@ -64,10 +66,10 @@ const UNDO_HELP = `
 An undo reverts a whole command, or one change. It is refused if an object has changed since.
 
 Examples:
-  tri undo                    your last command, such as an apply, down --volumes or volume restore
+  tri undo                    your last command, such as up, down --volumes or volume restore
+  tri undo 4711c --dry-run    an entry that tri history lists
   tri undo deployment/web     the last change of an object, by any user
-  tri undo namespace/shop     a deleted namespace, with its content and its volumes
-  tri undo 4711c --dry-run    an entry that tri history lists`;
+  tri undo namespace/shop     a deleted namespace, with its content and its volumes`;
 
 export function historyCommands(): Command[] {
   const since = (): Option =>
@@ -97,7 +99,8 @@ export function historyCommands(): Command[] {
     .option("--dry-run", "only show what would be changed")
     .option("-y, --yes", "do not prompt for confirmation")
     .addHelpText("after", UNDO_HELP);
-  withVerbose(undoCommand, "show the difference of each object, also in a project");
+  for (const one of [historyCommand, undoCommand])
+    withVerbose(one, "show the difference of each object, also in a project");
   const commands = [
     [historyCommand, history],
     [diffCommand, diff],
@@ -133,22 +136,30 @@ async function history(scope: Scope, words: readonly string[], options: HistoryO
 }
 
 async function show(send: Send, id: string, options: HistoryOptions): Promise<void> {
-  if (isCommandId(id)) {
-    const { changes } = await readEntry(send, id);
-    if (options.output === "json") return printJson(changes);
-    for (const change of changes) await show(send, change.id, options);
+  const entry = isCommandId(id) ? await readEntry(send, id) : undefined;
+  if (options.output === "json") return printJson(entry?.changes ?? masked(await readChange(send, id), options));
+  const all: ChangeObjects[] = [];
+  for (const one of entry?.changes ?? [{ id }]) all.push(await readChange(send, one.id));
+  const steps = all.map(({ change, before, after }) => ({ ...change, current: before, desired: after }));
+  const groups = isVerbose() || options.showSecrets ? undefined : groupSteps(steps);
+  if (groups !== undefined) {
+    const command = entry ?? groupByCommand([all[0]!.change])[0]!;
+    process.stdout.write(formatCommand(command, groups, Date.now(), styleOf(options)));
     return;
   }
-  const { change, before, after } = await readChange(send, id);
-  if (options.output === "json") {
-    const isMasked = change.object.kind === "Secret" && !options.showSecrets;
-    if (isMasked) printNote("The Secret is left out: add --show-secrets.");
-    return printJson(isMasked ? { change } : { change, before, after });
+  for (const { change, before, after } of all) {
+    const heading = describeChange(change, Date.now());
+    const text = formatDifference(heading, before, after, styleOf(options));
+    if (text === "") printLine(heading);
+    else process.stdout.write(text);
   }
-  const heading = describeChange(change, Date.now());
-  const text = formatDifference(heading, before, after, styleOf(options));
-  if (text === "") printLine(heading);
-  else process.stdout.write(text);
+}
+
+/** Leaves out the content of a Secret, unless it is requested. */
+function masked({ change, before, after }: ChangeObjects, { showSecrets }: HistoryOptions): ChangeObjects {
+  if (change.object.kind !== "Secret" || showSecrets) return { change, before, after };
+  printNote("The Secret is left out: add --show-secrets.");
+  return { change };
 }
 
 function printJson(value: unknown): void {

@@ -72,18 +72,31 @@ function formatSteps(steps: UndoPlan["steps"], style: DiffStyle): string[] {
   });
 }
 
-function formatGroup({ action, details, subject }: StepGroup, { paint }: DiffStyle): string {
-  const heading = paint("bold", plainLine(`${action.planned} ${subject}`));
-  return [heading, ...details.map((line) => `  ${plainLine(line)}`), ""].join("\n");
+function formatGroup(heading: string, details: readonly string[], { paint }: DiffStyle): string {
+  return [paint("bold", plainLine(heading)), ...details.map((line) => `  ${plainLine(line)}`), ""].join("\n");
+}
+
+function describeCommand({ id, name, time, user }: CommandEntry, now: number): string {
+  return `command ${id}: ${shownUser(user)} ran ${name || "a release"} ${humanDuration(now - time)} ago`;
+}
+
+/** Formats what a command has changed in a project. */
+export function formatCommand(entry: CommandEntry, groups: readonly StepGroup[], now: number, style: DiffStyle) {
+  const sections = groups.map(({ action, details, subject }) =>
+    formatGroup(`${subject}: ${action.recorded}`, details, style),
+  );
+  return `${printable(describeCommand(entry, now))}\n\n${sections.join("")}`;
 }
 
 /** Formats the plan of an undo: its `groups` if there are any, and otherwise the difference of each object. */
 export function formatUndo(plan: UndoPlan, groups: readonly StepGroup[] | undefined, now: number, style: DiffStyle) {
   const { change, command, steps, losses } = plan;
-  const sections = groups?.map((group) => formatGroup(group, style)) ?? formatSteps(steps, style);
+  const sections =
+    groups?.map(({ action, details, subject }) => formatGroup(`${action.planned} ${subject}`, details, style)) ??
+    formatSteps(steps, style);
   const notes = losses.length === 0 ? "" : `\nNote:\n${losses.map((loss) => `- ${printable(loss)}\n`).join("")}`;
   const subject = command
-    ? `command ${command.id}: ${shownUser(command.user)} ran ${command.name || "a release"} ${humanDuration(now - command.time)} ago`
+    ? describeCommand(command, now)
     : describeChange(change, now, groups && (change.command?.name ? `ran ${change.command.name}` : "made it"));
   return `Undo ${printable(subject)}\n\n${sections.join("")}${notes}`;
 }

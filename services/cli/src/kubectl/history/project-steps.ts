@@ -1,4 +1,4 @@
-/** The steps of an undo in the terms of a compose file. */
+/** The steps of a command, or of its undo, in the terms of a compose file. */
 import { type KubeObject, MANIFEST_SERVICE, type PersistentVolume, podTemplateOf } from "@trireme/api";
 import { NAME_LABEL, isFromComposeFile, nameInFile } from "@trireme/contracts";
 import { type UndoPlan, isOfProject, isOfRevision } from "@trireme/history";
@@ -17,9 +17,9 @@ export interface StepGroup {
 
 /** The first action that one of its steps has describes a group. */
 const ACTIONS = [
-  { verb: "create", planned: "restore", done: "restored" },
-  { verb: "delete", planned: "remove", done: "removed" },
-  { verb: "update", planned: "revert", done: "reverted" },
+  { verb: "create", recorded: "new", planned: "restore", done: "restored" },
+  { verb: "delete", recorded: "removed", planned: "remove", done: "removed" },
+  { verb: "update", recorded: "changed", planned: "revert", done: "reverted" },
 ] as const;
 
 function objectOf({ current, desired, object: { kind, name } }: Step): KubeObject {
@@ -41,7 +41,7 @@ function detailsOf({ current: before, desired: after }: Step): string[] {
   return summarize([{ object: after, result: "configured", before, after }]).map(({ text }) => text);
 }
 
-/** Groups the steps of an undo. Returns undefined unless they change a project. */
+/** Groups the steps of a command or an undo. Returns undefined unless they change a project. */
 export function groupSteps(steps: readonly Step[]): StepGroup[] | undefined {
   const isOwn = (step: Step): boolean =>
     isOfProject(step) || step.object.kind === "ProjectRestore" || isFromComposeFile(objectOf(step));

@@ -1,4 +1,5 @@
 import type { ApiClient, DeleteOptions } from "@trireme/client";
+import { isFromComposeFile } from "@trireme/contracts";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { waitFor } from "./follow.ts";
@@ -35,7 +36,9 @@ export async function deleteTargets(
   }
 }
 
-function deletedLine({ resource, object: { metadata } }: Target): string {
-  const where = metadata.namespace ? ` from ${metadata.namespace} namespace` : "";
-  return `${qualified(resource.singular, resource)} "${metadata.name}" deleted${where}`;
+function deletedLine({ resource, object }: Target): string {
+  const { name, namespace } = object.metadata;
+  const isVolume = resource.kind === "PersistentVolumeClaim" && isFromComposeFile(object);
+  const noun = isVolume ? "volume" : qualified(resource.singular, resource);
+  return `${noun} "${name}" deleted${namespace ? ` from ${namespace}` : ""}`;
 }

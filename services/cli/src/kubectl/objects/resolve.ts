@@ -5,6 +5,7 @@ import {
   type Deployment,
   JOBS,
   type KubeObject,
+  PERSISTENTVOLUMECLAIMS,
   PODS,
   type Pod,
   type PodTemplateSpec,
@@ -52,7 +53,10 @@ const WORKLOADS: readonly ResourceType[] = [DEPLOYMENTS, STATEFULSETS, DAEMONSET
 /** Maximum number of names that an error suggests. */
 const MAX_SUGGESTIONS = 20;
 
-/** Finds a resource by one of its names, as kubectl does: `backups`, `bk`, `backups.example.com`. Throws NotFound. */
+/**
+ * Finds a resource by one of its names, as kubectl does: `backups`, `bk`, `backups.example.com`. `volume` means a claim,
+ * unless a custom resource has that name. Throws NotFound.
+ */
 export async function findResource(client: ApiClient, word: string): Promise<ResourceType> {
   const [name = "", ...rest] = word.toLowerCase().split(".");
   const isWanted = (it: ResourceType & Pick<Resource, "shortNames">): boolean =>
@@ -60,6 +64,7 @@ export async function findResource(client: ApiClient, word: string): Promise<Res
     ["", it.group, `${it.version}.${it.group}`].includes(rest.join("."));
   const found = RESOURCES.find(isWanted) ?? (await discoverResources(client)).find(isWanted);
   if (found !== undefined) return found;
+  if (/^volumes?$/i.test(word)) return PERSISTENTVOLUMECLAIMS;
   const similar = closest(
     word,
     RESOURCES.flatMap(({ resource, singular }) => [resource, singular]),

@@ -153,7 +153,7 @@ export async function planFills(
     if (fill === undefined && isInterrupted(target)) {
       if (annotations[MOVE_STATE] !== undefined) throw missingOriginal(name);
       throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
-        place: `persistentvolumeclaim/${name}`,
+        place: `volume/${name}`,
         fix: `repeat it: \`tri volume import ${name} SOURCE -p ${namespace} --replace\`${treatment === "fill" && conversion ? NO_IMPORT : ""}`,
       });
     }

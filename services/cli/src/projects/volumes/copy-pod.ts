@@ -74,7 +74,7 @@ export async function withCopyPod<T>(
 ): Promise<T> {
   const { client, namespace, name } = claim;
   const pods = client.resource<Pod>(PODS, namespace);
-  const place = `persistentvolumeclaim/${name}`;
+  const place = `volume/${name}`;
   const remove = ({ metadata }: Pod): Promise<unknown> =>
     ignoring(["NotFound", "Conflict"], pods.delete(metadata.name, { preconditions: { uid: metadata.uid ?? "" } }));
   const [lost] = await readOneOffProblems(client, namespace, [], wanted);
@@ -130,8 +130,8 @@ function waitForPod(
       if (!hasCode(cause, "Timeout")) throw cause;
       const reason = last.status?.conditions?.find(({ status, message }) => status === "False" && message)?.message;
       throw cliError("not-ready", printable(`no pod could mount volume ${name}${reason ? `: ${reason}` : ""}`), {
-        place: `persistentvolumeclaim/${name}`,
-        fix: `see \`tri why pvc/${name} -p ${namespace}\` and \`tri events -p ${namespace}\``,
+        place: `volume/${name}`,
+        fix: `see \`tri why volume/${name} -p ${namespace}\` and \`tri events -p ${namespace}\``,
       });
     },
   );

@@ -149,7 +149,7 @@ function send(
 
 function notEmpty({ name, namespace }: ClaimRef, source: Source): Error {
   return cliError("conflict", `volume ${name} is not empty`, {
-    place: `persistentvolumeclaim/${name}`,
+    place: `volume/${name}`,
     fix:
       `save its data with \`tri volume export ${name} ${name}.tar -p ${namespace}\`, then overwrite it with ` +
       `\`tri volume import ${name} ${sh`${source.name}`} -p ${namespace} --replace\``,
@@ -159,7 +159,7 @@ function notEmpty({ name, namespace }: ClaimRef, source: Source): Error {
 /** Copies the content of a claim, and returns the bytes copied. */
 export async function exportVolume(claim: ClaimRef, destination: Destination, progress: Progress): Promise<number> {
   const { client, namespace, name } = claim;
-  const place = `persistentvolumeclaim/${name}`;
+  const place = `volume/${name}`;
   const { metadata, spec } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).get(name);
   if (!spec.volumeName)
     throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, { place });
@@ -235,7 +235,7 @@ export async function checkUnused(claim: ClaimRef): Promise<void> {
   const staying = users.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   if (staying.length > 0) {
     throw cliError("conflict", `volume ${claim.name} is in use by ${[...new Set(staying.map(serviceOf))].join(", ")}`, {
-      place: `persistentvolumeclaim/${claim.name}`,
+      place: `volume/${claim.name}`,
       fix: `run \`${stopCommand(claim, staying)}\`, then this command again`,
     });
   }

@@ -43,14 +43,14 @@ export function advance(observed: Observed): ProjectBackup | undefined {
     return { ...backup, status: end(backup.status, "Failed", "BackupsDisabled", "backups are not enabled", now) };
   const status = backup.status?.phase ? proceed(observed, backup, backup.status) : start(observed, backup);
   if (status !== undefined) return { ...backup, status };
-  const message = `${MAX_PENDING} backups of the namespace are already waiting`;
+  const message = `${MAX_PENDING} backups of the project are already waiting`;
   return excess && { ...excess, status: end({}, "Failed", "TooManyRequests", message, now) };
 }
 
 /** Assigns the volumes to their nodes. The backup omits a volume that cannot be saved now, and will fail. */
 function start(observed: Observed, { metadata }: ProjectBackup): Status | undefined {
   const { members, now, running } = observed;
-  if (members.length === 0) return end({}, "Failed", "NoVolumes", "no volume of the namespace is backed up", now);
+  if (members.length === 0) return end({}, "Failed", "NoVolumes", "no volume of the project is backed up", now);
   const isSettling = members.some(
     ({ volume }) => activeReplacementOf(volume) ?? (isDriverVolume(volume) && obstacleOf(observed, volume)),
   );

@@ -295,7 +295,7 @@ describe("a replacement", () => {
       "before the restore of the cluster",
       ({ volumes }) => Object.assign(volumes["a"]!.metadata, { resourceVersion: "1000000007" }),
     ],
-    ["claim b has no volume", ({ volumes }) => Object.assign(volumes["b"]!.spec.claimRef!, { uid: "foreign" })],
+    ["volume b has no folder yet", ({ volumes }) => Object.assign(volumes["b"]!.spec.claimRef!, { uid: "foreign" })],
   ])("is refused: %s", (reason, change) => {
     const world = new World().request({});
     change(world);

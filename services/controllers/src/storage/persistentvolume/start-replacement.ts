@@ -69,7 +69,7 @@ export function membersOf(
     const volume = observed.volumes.find(({ metadata }) => metadata.name === claim?.spec.volumeName);
     // A tenant can name any volume in a claim, so only the volume proves the binding.
     if (volume === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid)
-      return refusal(`claim ${name} has no volume`);
+      return refusal(`volume ${name} has no folder yet`);
     members.push(volume);
   }
   return members;
@@ -197,7 +197,7 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
     (one) => spec.local && one.spec.hostPath?.path === spec.local.path && one.status?.phase !== "Released",
   );
   if (borrower && (isMove || (leaves && next.from !== undefined)))
-    return `${subject} stays on its node while project ${borrower.spec.claimRef?.namespace} has the claim ${claimOf(borrower)} for it`;
+    return `${subject} stays on its node while project ${borrower.spec.claimRef?.namespace} uses it as ${claimOf(borrower)}`;
   if (metadata.annotations?.[PROVISIONED_BY] === LOCAL_PATH_PROVISIONER) return undefined;
   if ((spec.hostPath ?? spec.local) === undefined) return `${subject} is not a folder of a node`;
   if (isMove || (leaves && next.from !== undefined))
@@ -247,7 +247,7 @@ export function podProblem(observed: ClaimObserved, members: readonly Persistent
     (pod) => !controllerOf(pod) && !pod.metadata.deletionTimestamp && !pod.metadata.labels?.[COPY_LABEL],
   );
   if (alone.length === 0) return undefined;
-  const command = `kubectl delete pod -n ${observed.claim.metadata.namespace} ${alone.map(({ metadata }) => metadata.name).join(" ")}`;
+  const command = `tri delete pod -p ${observed.claim.metadata.namespace} ${alone.map(({ metadata }) => metadata.name).join(" ")}`;
   return `no controller would restart these pods; delete them first: ${command}`;
 }
 

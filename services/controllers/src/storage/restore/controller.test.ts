@@ -76,8 +76,8 @@ it.each([
 });
 
 it.each([
-  [{ volumes: ["typo"] }, undefined, "NoVolume", 'the namespace has no claim "typo"'],
-  [{}, ["gone", "Preparing"], "NoVolume", "the claim gone was deleted"],
+  [{ volumes: ["typo"] }, undefined, "NoVolume", 'the project has no volume "typo"'],
+  [{}, ["gone", "Preparing"], "NoVolume", "the volume gone was deleted"],
   [{}, ["db", "Stopping"], "Cancelled", "the request for volume db was withdrawn"],
   [{}, ["db", "Switching"], "SwitchFailed", "the switch of db failed: the outcome is unknown"],
 ])("fails with the spec %j and the part and step %j as %s", async (spec, running, reason, message) => {

@@ -112,7 +112,7 @@ function prepare(observed: Observed, restore: ProjectRestore, first: ProjectRest
 
 function partFailure(observed: Observed, part: Part, step: keyof typeof UP_TO): Failure | undefined {
   const { claim, name, other, own, progress, request } = part;
-  if (claim === undefined) return { reason: "NoVolume", message: `the claim ${name} was deleted` };
+  if (claim === undefined) return { reason: "NoVolume", message: `the volume ${name} was deleted` };
   if (progress?.phase === "Failed") return { reason: progress.reason ?? "VolumeFailed", message: progress.text };
   // The recovery of a node removes it, which withdraws its early restores.
   if (other !== undefined && !isAbandoned(observed, other) && !isEarlyRestore(other))

@@ -52,7 +52,7 @@ export function startRestore(observed: Observed, restore: ProjectRestore): Proje
   const { claims } = observed;
   const { mixInstants, undo, volumes: named = [] } = restore.spec;
   const missing = named.find((name) => !claims.some(({ metadata }) => metadata.name === name));
-  if (missing !== undefined) return { reason: "NoVolume", message: `the namespace has no claim "${missing}"` };
+  if (missing !== undefined) return { reason: "NoVolume", message: `the project has no volume "${missing}"` };
   const volumes = undo === undefined ? fromBackup(observed, restore) : fromEarlier(observed, restore);
   if (!Array.isArray(volumes)) return volumes;
   const others = otherVolumes(
@@ -72,7 +72,7 @@ export function startRestore(observed: Observed, restore: ProjectRestore): Proje
 function fromBackup(observed: Observed, { spec }: ProjectRestore): ProjectRestoreVolume[] | Failure {
   const chosen = selectSet(observed.claims, observed.backups, spec).volumes;
   if (chosen.length === 0)
-    return { reason: "NoSnapshot", message: `the namespace has no backup${spec.backup ? ` "${spec.backup}"` : ""}` };
+    return { reason: "NoSnapshot", message: `the project has no backup${spec.backup ? ` "${spec.backup}"` : ""}` };
   const members = chosen.map(({ claim, snapshot }) => {
     const { name } = claim.metadata;
     const volume = volumeOf(observed, claim);
