@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { MAX_COMMIT_FIELD_LENGTH } from "@trireme/api";
 import { runProgram } from "@trireme/system";
@@ -36,6 +36,8 @@ it("runs no program of the configuration to fetch a missing commit", async () =>
   await git("config", "remote.origin.promisor", "true");
   await git("config", "remote.origin.uploadpack", `echo > ${dir}/ran; false`);
   writeFileSync(`${dir}/.git/HEAD`, "a".repeat(40));
-  expect(await readCommit(dir, {})).toEqual({ commit: "a".repeat(40) });
+  expect(await readCommit(dir, { GIT_TRACE: `${dir}/trace` })).toEqual({ commit: "a".repeat(40) });
+  // From git 2.40 on, even a fetch that fails runs a hook for the bundle that `fetch.bundleURI` names.
+  expect(readFileSync(`${dir}/trace`, "utf8")).not.toContain("built-in: git fetch");
   expect(existsSync(`${dir}/ran`)).toBe(false);
 });

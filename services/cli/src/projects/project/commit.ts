@@ -1,3 +1,4 @@
+import { devNull } from "node:os";
 import { MAX_COMMIT_FIELD_LENGTH } from "@trireme/api";
 import { findProgram } from "@trireme/machine";
 import type { Commit } from "@trireme/release";
@@ -8,14 +9,19 @@ import { plainLine } from "../../shared/colour.ts";
 const BRANCH_VARIABLES = ["GITHUB_HEAD_REF", "GITHUB_REF_NAME", "CI_COMMIT_REF_NAME", "BRANCH_NAME"];
 
 /**
+ * For a missing object, git starts `git fetch`, which can run the repository's hooks even if no protocol is allowed.
+ * With these paths it finds no program to start.
+ */
+const NO_PROGRAMS = { PATH: devNull, GIT_EXEC_PATH: devNull };
+
+/**
  * Returns the output of git, which is empty without git or a repository. A pod may have written the repository's
- * configuration, so git must run none of its programs. That rules out `git status`, `git log`, `git ls-files`, and the
- * fetch of a missing object.
+ * configuration, so git must run none of its programs. That rules out `git status`, `git log` and `git ls-files`.
  */
 async function runGit(folder: string, args: readonly string[], variables = process.env): Promise<string> {
   const program = findProgram("git");
   if (program === undefined) return "";
-  const options = { env: { ...variables, GIT_ALLOW_PROTOCOL: "" }, timeout: 10_000 };
+  const options = { env: { ...variables, ...NO_PROGRAMS }, timeout: 10_000 };
   return (await tryProgram([program, "-C", folder, ...args], options)).stdout.trim();
 }
 
