@@ -2,7 +2,7 @@ import type { PersistentVolumeClaim } from "@trireme/api";
 import type { ProjectVolume } from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { type DockerContainer, runningUsers } from "../volumes/docker.ts";
+import { type DockerContainer, READER_LABEL, runningUsers } from "../volumes/docker.ts";
 import { dockerVolumeOf, planFills, treatmentOf, withPendingMark } from "./fill.ts";
 
 const claim = (annotations: object, volumeName = "pv"): PersistentVolumeClaim =>
@@ -63,6 +63,15 @@ it("finds the containers that write to a folder", () => {
     container(source, {}, "bind"),
   );
   expect(runningUsers({ volumes: [], containers }, { folder: "/a/data" })).toEqual(["/a", "/a/data", "/a/data/pg"]);
+});
+
+it("ignores a reader of tri, but no container that writes with its label", () => {
+  const users = [true, false].map((isWritable) => {
+    const one = container("data", {});
+    const labelled = { ...one, labels: { [READER_LABEL]: "" }, mounts: [{ ...one.mounts[0]!, isWritable }] };
+    return runningUsers({ volumes: [], containers: [labelled] }, { dockerVolume: "data" });
+  });
+  expect(users).toEqual([["data"], []]);
 });
 
 it("fills a claim that was bound before an interrupted apply began to copy", () => {

@@ -136,8 +136,10 @@ export function runningUsers(
     "folder" in data
       ? type === "bind" && isWritable && (isWithin(source, data.folder) || isWithin(data.folder, source))
       : type === "volume" && source === data.dockerVolume;
-  const users = (state?.containers ?? []).filter((one) => one.isRunning && one.mounts.some(isUse));
-  return users.filter(({ labels }) => labels[READER_LABEL] === undefined).map(({ name }) => name);
+  // An image can have the label too, so it excuses no mount that writes.
+  const isUser = ({ labels, mounts }: DockerContainer): boolean =>
+    mounts.some((mount) => isUse(mount) && (mount.isWritable || labels[READER_LABEL] === undefined));
+  return (state?.containers ?? []).filter((one) => one.isRunning && isUser(one)).map(({ name }) => name);
 }
 
 export function usersOfData(state: DockerState | undefined, { type, source }: DockerData): string[] {
