@@ -63,6 +63,7 @@ function create({ nodes, home, runsOn, listed = {} }: Cluster, changes = {}) {
     expect(path).toContain("namespace=shop&uid=u");
     const { image, policy, secrets, unpack } = JSON.parse(body) as NodeInspectRequest;
     if (unpack && name === "slow") return { status: "pending", message: "copying" };
+    if (unpack && name === "stolen") return { status: "unchanged" };
     if (unpack && name === "tight") return { status: "missing", message: "no room" };
     const local = nodes[name]!;
     sent.push(`${name} ${policy}${secrets.length > 0 ? " with secrets" : ""}`);
@@ -183,10 +184,11 @@ describe("a pulled image", () => {
     ["tight", "db", { status: "missing", message: "on the node tight: no room" }],
     ["tight", "web", { status: "found" }],
     ["failed", "db", { status: "found" }],
+    ["stolen", "db", { status: "found" }],
     ["a", "db", { status: "found" }],
   ])("is found only once the home of its container has it: %s, for %s", async (home, container, expected) => {
     const failed = { fails: "ServiceUnavailable" } as const;
-    const { inspect } = create({ nodes: { a: "", failed, slow: "", tight: "" }, home });
+    const { inspect } = create({ nodes: { a: "", failed, slow: "", stolen: "", tight: "" }, home });
     expect(await inspect({ ...apply, containers: [container] })).toMatchObject(expected);
     expect(await inspect({ containers: [container] })).toMatchObject({ status: "found" });
   });

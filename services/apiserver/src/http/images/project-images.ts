@@ -117,7 +117,8 @@ export class ProjectImages {
     const obstacles = homesAmong(this.nodes().filter(isNodeReady), pods).map(async (node) => {
       // A node that has just failed must not stop a release.
       const result = await this.send<NodeInspection>(node, request, "inspect", body).catch(skipUnavailable);
-      if (result === undefined || result.status === "found") return [];
+      // A node may only delay or refuse. With "unchanged", it would keep the old image on all nodes.
+      if (result?.status !== "pending" && result?.status !== "missing") return [];
       return { ...result, message: `on the node ${node.metadata.name}: ${result.message}` };
     });
     return (await Promise.all(obstacles)).flat()[0] ?? resolved;
