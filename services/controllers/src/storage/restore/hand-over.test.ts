@@ -142,7 +142,14 @@ it("moves the other volumes if an obsolete move cannot be withdrawn", async () =
   expect((await run()).request).toMatchObject({ others: ["b"] });
 });
 
-it.each([{ upTo: "Preparing" }, { source: "upload" }])("stops waiting for a request with %j", async (request) => {
+it("waits for its own move beyond the deadline", async () => {
+  const { cluster, run } = setUp();
+  await run();
+  cluster.clock.advance(DEADLINE_MS.all);
+  expect((await run()).phase).toBe("Moving");
+});
+
+it.each([{}, { upTo: "Preparing" }, { source: "upload" }])("stops waiting for a request with %j", async (request) => {
   const { cluster, run } = withForgedRequest(request, ["c"]);
   expect((await run()).phase).toBe("Moving");
   cluster.clock.advance(DEADLINE_MS.all);
