@@ -122,6 +122,9 @@ interface GroupNeeds {
   readonly terms: readonly AffinityTerm[];
 }
 
+/** Bounds the names that are read from a claim, whose annotations a tenant writes. */
+const MAX_GROUP_VOLUMES = 256;
+
 /**
  * Compose services that share volumes, also through a third service, must run on one node. Their affinity alone lets
  * the first pod choose any node, so the volumes of the whole group take precedence.
@@ -137,10 +140,12 @@ export function groupNeeds(view: ClusterView, { claims, labels, namespace, terms
   const otherTerms = terms.filter(({ selector }) => selector?.matchLabels?.[VOLUME_GROUP_LABEL] === undefined);
   // Such a pod has no choice, so a further constraint could only keep it pending.
   if (hasLocal(volumesOf(claims))) return { volumes: [], terms: otherTerms };
-  const listed = claims.flatMap(
-    (name) => view.claim(namespace, name)?.metadata.annotations?.[VOLUME_ANNOTATIONS.group]?.split("\n") ?? [],
-  );
-  const volumes = volumesOf([...new Set(listed)].filter((name) => !claims.includes(name)));
+  const own = new Set(claims);
+  const listed = [...own].flatMap((name) => {
+    const group = view.claim(namespace, name)?.metadata.annotations?.[VOLUME_ANNOTATIONS.group];
+    return group?.split("\n", MAX_GROUP_VOLUMES) ?? [];
+  });
+  const volumes = volumesOf([...new Set(listed).difference(own)]);
   return { volumes, terms: hasLocal(volumes) ? otherTerms : terms };
 }
 

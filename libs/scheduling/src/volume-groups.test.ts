@@ -97,3 +97,10 @@ it("names the volume of the group that excludes a node", () => {
   const explanation = explainScheduling(clusterWith({ v1: local("n3"), v2: DISK }), C);
   expect(JSON.stringify(explanation)).toContain('{"type":"moveVolume","claim":"v1","volume":"v1"}');
 });
+
+it("reads a bounded part of a group that a tenant has listed", () => {
+  const annotations = { [VOLUME_ANNOTATIONS.group]: "\n".repeat(260_000) };
+  const claims = [{ metadata: { name: "v1", namespace: "shop", annotations }, spec: {} }];
+  const pod = member("a", ...Array.from({ length: 5000 }, () => "v1"));
+  expect(placeAll(clusterOf({ nodes: NODES, pods: [], claims }), pod)).toEqual(["pending"]);
+});

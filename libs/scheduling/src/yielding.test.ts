@@ -166,3 +166,12 @@ describe("a pod of a release", () => {
     expect(victimsOf(pending("web-1-z"), pods, { replicaSets: [restored, set("web-2")] })).toBe("web-2-a");
   });
 });
+
+it("takes no pods of another project for its own, whatever owner its ReplicaSet names", () => {
+  const forged = set("web-2", 0, "evil");
+  forged.metadata.ownerReferences = ownedBy("Deployment", "web", "blog");
+  const spec = { minReplicas: 3, maxReplicas: 5, scaleTargetRef: { kind: "Deployment", name: "web" } };
+  const autoscalers = [{ metadata: { name: "web", namespace: "blog" }, spec }] as HorizontalPodAutoscaler[];
+  const more = { replicaSets: [...SETS, forged], autoscalers };
+  expect(victimsOf(pending("web-2-z", { namespace: "evil" }), WEB, more)).toBeUndefined();
+});

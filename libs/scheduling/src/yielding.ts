@@ -86,7 +86,11 @@ function replicaSetOf(view: ClusterView, { namespace, owner, pod }: PodInfo): Re
   return set?.metadata.uid === owner ? set : undefined;
 }
 
-const serviceOf = (set: ReplicaSet): string | undefined => controllerOf(set)?.uid;
+function serviceOf(set: ReplicaSet): string | undefined {
+  // A tenant can name the uid of another project's Deployment as an owner.
+  const owner = controllerOf(set);
+  return owner && `${set.metadata.namespace}/${owner.uid}`;
+}
 
 /** Returns how many replicas another project cannot take: all, except for those that an autoscaler has added. */
 function minimumOf(view: ClusterView, set: ReplicaSet): number {

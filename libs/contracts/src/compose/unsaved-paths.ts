@@ -13,20 +13,20 @@ interface UnsavedPath {
  */
 export function unsavedPaths({ spec }: Pod): UnsavedPath[] {
   const onDisk = (spec.volumes ?? []).filter(({ emptyDir }) => emptyDir && emptyDir.medium !== "Memory");
-  const unsaved = onDisk.map(({ name }) => name).filter((name) => !isRefilled(spec, name));
+  const unsaved = new Set(onDisk.map(({ name }) => name)).difference(refilledVolumes(spec));
   return spec.containers.flatMap(({ name: service, volumeMounts = [] }) =>
     volumeMounts
-      .filter(({ name, readOnly }) => !readOnly && unsaved.includes(name))
+      .filter(({ name, readOnly }) => !readOnly && unsaved.has(name))
       .map(({ mountPath }) => ({ service, path: mountPath })),
   );
 }
 
-/** Whether each new pod fills a volume with Trireme's programs or with files of the project. */
-function isRefilled({ initContainers = [] }: Pod["spec"], volume: string): boolean {
-  return initContainers.some(({ args = [], volumeMounts = [] }) => {
-    const path = volumeMounts.find(({ name }) => name === volume)?.mountPath;
+/** Returns the volumes that each new pod fills with Trireme's programs or with files of the project. */
+function refilledVolumes({ initContainers = [] }: Pod["spec"]): Set<string> {
+  const mounts = initContainers.flatMap(({ args = [], volumeMounts = [] }) => {
     // The source of a copy precedes its destination. A source outside of this folder is in the image.
-    const isCopy = args.some((source, i) => source.startsWith(`${COPY_FOLDER}/`) && args[i + 1] === path);
-    return path === COPY_TOOLS || (path !== undefined && isCopy);
+    const destinations = new Set(args.filter((_, i) => args[i - 1]?.startsWith(`${COPY_FOLDER}/`)));
+    return volumeMounts.filter(({ mountPath }) => mountPath === COPY_TOOLS || destinations.has(mountPath));
   });
+  return new Set(mounts.map(({ name }) => name));
 }

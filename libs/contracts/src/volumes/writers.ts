@@ -17,8 +17,9 @@ import { isDatabaseImage } from "../images/databases.ts";
 /** Returns the claims and host paths that these containers write, and that a second pod would share with them. */
 export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly Container[]): string[] {
   const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts);
+  const written = new Set(mounts.filter((one) => !one.readOnly && !one.subPathExpr).map(({ name }) => name));
   return volumes
-    .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly && !mount.subPathExpr))
+    .filter(({ name }) => written.has(name))
     .flatMap(({ hostPath, persistentVolumeClaim: claim }) =>
       claim?.readOnly ? [] : (claim?.claimName ?? hostPath?.path ?? []),
     );
