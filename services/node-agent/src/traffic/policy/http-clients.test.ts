@@ -1,4 +1,4 @@
-/** Goal: no tenant can make the search for the proxy's clients slow. The integration tests check its result. */
+/** Goal: no tenant can abuse the search for the proxy's clients. The integration tests check its result. */
 import type { Ipv4, Ipv4Cidr, NetworkPolicy, Pod, Service } from "@trireme/api";
 import { HTTP_PORT } from "@trireme/contracts";
 import { expect, it, vi } from "vitest";
@@ -13,7 +13,7 @@ function tenant(namespace: string, subnet: number, size: number, misses: number)
   const pods = times(size, (index): [Ipv4, Pod] => [
     `10.244.1.${subnet * 100 + index}` as Ipv4,
     {
-      metadata: { namespace, name: `p${index}`, labels: { app: "a", index: String(index) } },
+      metadata: { namespace, name: `p${index}`, uid: `${namespace}${index}`, labels: { app: "a", index: `${index}` } },
       spec: { containers: [] },
     },
   ]);
@@ -32,22 +32,36 @@ function tenant(namespace: string, subnet: number, size: number, misses: number)
   return { pods, services, policy };
 }
 
-it("bounds the work for the policies of a tenant, and keeps the clients of the others", () => {
-  const tenants = [tenant("evil", 1, 20, 1900), tenant("shop", 2, 2, 3)];
-  const pods = new Map(tenants.flatMap(({ pods }) => pods));
-  const namespaces = ["evil", "shop", "kube-system"].map((name) => ({ metadata: { name } }));
-  const peers = new Peers(pods, namespaces);
-  const isSelected = vi.spyOn(peers, "isSelected");
-  const state = {
+function stateOf(...tenants: ReturnType<typeof tenant>[]) {
+  const pods = tenants.flatMap((one) => one.pods);
+  return {
     policies: tenants.map(({ policy }) => policy),
     httpPorts: httpPortsOf(tenants.flatMap(({ services }) => services)),
-    namespaces,
-    peers: pods,
-    local: pods,
+    namespaces: ["evil", "shop", "kube-system"].map((name) => ({ metadata: { name } })),
+    peers: new Map(pods),
+    local: new Map(pods),
     nodes: [],
     aliases: [],
     podCidrs: ["10.244.1.0/24" as Ipv4Cidr],
   };
+}
+
+it("admits no address of a deleted pod, which a pod of another tenant may get next", () => {
+  const state = stateOf(tenant("shop", 2, 2, 0));
+  state.peers.delete("10.244.1.201" as Ipv4);
+  const clients = httpClients(state, new Peers(state.peers, state.namespaces));
+  expect(clients).toEqual(["10.244.1.200 . 10.96.2.0 . 80", "10.244.1.200 . 10.96.2.1 . 80"]);
+});
+
+it("bounds the work for a tenant without policies", () => {
+  const state = { ...stateOf(tenant("evil", 1, 50, 0)), policies: [] };
+  expect(httpClients(state, new Peers(state.peers, state.namespaces)).length).toBeLessThan(1000);
+});
+
+it("bounds the work for the policies of a tenant, and keeps the clients of the others", () => {
+  const state = stateOf(tenant("evil", 1, 20, 1900), tenant("shop", 2, 2, 3));
+  const peers = new Peers(state.peers, state.namespaces);
+  const isSelected = vi.spyOn(peers, "isSelected");
   const clients = httpClients(state, peers);
   const tested = isSelected.mock.calls.reduce((sum, [selectors]) => sum + selectors.length, 0);
   expect(tested).toBeLessThan(500_000);

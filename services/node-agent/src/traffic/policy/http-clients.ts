@@ -38,13 +38,17 @@ interface Destination {
  * bound, connections are direct.
  */
 const MAX_EVALUATED = 4_000_000;
+/** The characters that each decision counts for, also between pods without policies. */
+const DECISION_COST = 100;
 
 /** Returns the elements `client . cluster IP . port`. The client and the proxy must be allowed to reach every pod. */
 export function httpClients(state: PolicyState, peers: Peers): string[] {
   const { httpPorts = [], local, podCidrs, policies } = state;
   if (httpPorts.length === 0) return [];
   const judge = new Judge(state, peers);
-  const clients = [...Map.groupBy(local, ([, pod]) => groupOf(pod)).values()].map((own) =>
+  // The entry of a deleted pod would admit the next pod with its address, which may start before the next update.
+  const running = [...local].filter(([address, { metadata }]) => state.peers.get(address)?.metadata.uid === metadata.uid);
+  const clients = [...Map.groupBy(running, ([, pod]) => groupOf(pod)).values()].map((own) =>
     judge.partyOf(own, "egress"),
   );
   const proxy = { ...INGRESS, addresses: podCidrs.map(proxySource), policies: [], size: 0 };
@@ -97,7 +101,7 @@ class Judge {
   allows(client: Party, to: Destination): boolean {
     const { server } = to;
     const pair = `${client.namespace}/${server.namespace}`;
-    const evaluated = (this.evaluated.get(pair) ?? 0) + client.size + server.size;
+    const evaluated = (this.evaluated.get(pair) ?? 0) + DECISION_COST + client.size + server.size;
     if (evaluated > MAX_EVALUATED) return false;
     this.evaluated.set(pair, evaluated);
     return this.admits(client, "egress", server, to) && this.admits(server, "ingress", client, to);
