@@ -12,15 +12,27 @@ function temporaryFolder(): string {
   return dir;
 }
 
-it("reads a bounded share of each pod, and still finds the processes after it", async () => {
+function fakeProc() {
   const proc = temporaryFolder();
-  const add = (pid: number, cgroup: string, mountinfo: string): void => {
+  const add = (pid: number, cgroup: string, mountinfo: string, parent = ""): void => {
     mkdirSync(`${proc}/${pid}/ns`, { recursive: true });
     for (const [name, text] of Object.entries({ cgroup, comm: "postgres\n", mountinfo }))
       writeFileSync(`${proc}/${pid}/${name}`, text);
-    for (const name of ["cwd", "ns/mnt"]) symlinkSync(`/${pid}`, `${proc}/${pid}/${name}`);
+    for (const name of ["cwd", "ns/mnt"]) symlinkSync(`${parent}/${pid}`, `${proc}/${pid}/${name}`);
   };
-  const pod = (digit: string): string => `0::/trireme/pods/pod${digit.repeat(36)}/main`;
+  return { add, proc };
+}
+
+const pod = (digit: string): string => `0::/trireme/pods/pod${digit.repeat(36)}/main`;
+
+it("keeps a bounded number of long working directories, also of processes without mounts", async () => {
+  const { add, proc } = fakeProc();
+  for (let pid = 100; pid < 200; pid++) add(pid, pod("1"), "", "/d".repeat(2000));
+  expect((await readProcesses(proc)).length).toBeLessThan(20);
+});
+
+it("reads a bounded share of each pod, and still finds the processes after it", async () => {
+  const { add, proc } = fakeProc();
   for (let pid = 10; pid < 30; pid++) add(pid, pod("1"), "x".repeat(100_000));
   add(30, pod("2"), "small");
   add(31, "0::/", "small");

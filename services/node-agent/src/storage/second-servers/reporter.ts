@@ -9,7 +9,7 @@ import type { Logger } from "@trireme/telemetry";
 import { type Process, findSecondServers, isServerProgram, podOf } from "./find.ts";
 
 const PERIOD_MS = 10_000;
-/** The bytes of mount tables that are read for each pod, which chooses its mounts and the names of its processes. */
+/** The bytes that are kept for each pod, which chooses its mounts, and the names and folders of its processes. */
 const POD_BYTES = 64 * 1024;
 /** The same for all other processes together. Each container needs one or two tables of about 5 KiB. */
 const MACHINE_BYTES = 8 * 1024 ** 2;
@@ -60,9 +60,10 @@ export async function readProcesses(proc = "/proc"): Promise<Process[]> {
       const cgroup = read("cgroup");
       const pod = podOf({ cgroup });
       const left = bytesLeft.get(pod) ?? POD_BYTES;
-      if (left === 0) return;
+      if (left <= 0) return;
       const table = readStart(`${proc}/${pid}/mountinfo`, buffer.subarray(0, left));
-      bytesLeft.set(pod, left - table.length);
+      // After a chroot, the table is empty, and the key may still have a long path.
+      bytesLeft.set(pod, left - table.length - key.length);
       found.set(key, { pid, server, cgroup, mountinfo: table.toString() });
     });
   }
