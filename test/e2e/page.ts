@@ -5,6 +5,7 @@
  * - A `diff` block is applied to compose.yaml.
  * - A shell block runs as one script if its mark names the running test file, as `run: machines/guides` does. It must
  *   succeed, unless it says `# exits with N`.
+ * - Its output must name no kind of Kubernetes, unless the page is for users of manifests.
  * - A `text` block is an excerpt of the output of the shell block before it, in the first test that the mark names.
  */
 import { globSync, readFileSync } from "node:fs";
@@ -14,6 +15,11 @@ import type { Finished } from "./process.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const BLOCK = /^```(\w+)\n([^]*?)^```$(?:\s*<!-- run: (.*) -->)?/gm;
+/** The words of Kubernetes that a user of compose files must not meet without `--verbose`. */
+export const KINDS =
+  /\b(?:deployment|(?:stateful|daemon|replica)set|(?:cron)?job|namespace|persistentvolume\w*|pvc|claim|networkpolicy|configmap|serviceaccount|probe|preemption)s?\b| -n /i;
+/** The guides for users of manifests. */
+const KUBERNETES_GUIDES = ["docs/guides/grpc.md", "docs/guides/testing.md"];
 export const FILE_NAME = /^(?:#|\/\/) ([\w-]*\.\w+)\n/;
 
 /** Runs a script with `sh -e` in the reader's folder. */
@@ -84,6 +90,7 @@ export async function followPage(path: string, shell: Shell, reading: Reading = 
       else if (tests.includes(runningTest())) {
         const output = await outputOf(shell, code, "", Number(/# exits with (\d+)/.exec(code)?.[1] ?? 0));
         process.stdout.write(`$ ${code}${output}\n`);
+        if (!KUBERNETES_GUIDES.includes(path)) expect.soft(linesWithKinds(output), `${id} names kinds`).toEqual([]);
         typed.add(id);
         if (tests[0] === runningTest()) excerpted = output;
       }
@@ -100,6 +107,8 @@ export function expectAllTyped(): void {
   expect(marked).not.toEqual([]);
   expect(marked.filter((id) => !typed.has(id))).toEqual([]);
 }
+
+const linesWithKinds = (output: string): string[] => output.split("\n").filter((line) => KINDS.test(line));
 
 async function applyDiff(shell: Shell, diff: string): Promise<void> {
   const without = (sign: RegExp): string => diff.replaceAll(sign, "").replaceAll(/^./gm, "");

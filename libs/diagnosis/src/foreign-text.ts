@@ -2,6 +2,7 @@
  * Classifies the messages of containerd, and those whose wording Kubernetes defines. The statuses of Kubernetes' kinds
  * have no field for these causes, and its clients expect its reasons.
  */
+import type { Event } from "@trireme/api";
 
 const PULL_FAILURES = new Set(["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"]);
 
@@ -65,4 +66,12 @@ export function probeFailure(message = ""): { probe: string; reason: "Timeout" |
 /** Returns the name of the volume in an event about a failed mount or attachment. */
 export function failedVolume(message = ""): string | undefined {
   return /volume "?([\w.-]+)/i.exec(message)?.[1];
+}
+
+/** Words the message of an event for the user of a compose file. */
+export function messageInFile({ message = "", reason }: Pick<Event, "message" | "reason">): string {
+  if (reason === "BackoffLimitExceeded") return "The run has failed";
+  if (reason === "DeadlineExceeded") return "The run was stopped";
+  if (reason === "FailedScheduling") return schedulingCause(message);
+  return reason === "Unhealthy" ? message.replace(/^\w+ probe\b/, "Check") : message;
 }

@@ -7,6 +7,7 @@ export {
   creationFailure,
   isPullFailure,
   mentionsFullNode,
+  messageInFile,
   probeFailure,
   runtimeFailure,
   schedulingCause,

@@ -18,5 +18,5 @@ export { readChange, readHistory } from "./read.ts";
 export { lastCommand, planUndo } from "./undo/command.ts";
 export { needsRollback } from "./undo/releases.ts";
 export { runUndo } from "./undo/run.ts";
-export { describeChanged, describeObject, desiredState } from "./undo/state.ts";
+export { describeObject, desiredState } from "./undo/state.ts";
 export type * from "./undo/types.ts";

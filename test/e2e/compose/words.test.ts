@@ -8,12 +8,11 @@ import { join } from "node:path";
 import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CLUSTER, ROOT, ensureCluster, leaveNamespace } from "../cluster.ts";
+import { KINDS } from "../page.ts";
 import { eventually, run } from "../process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-words-"));
 const WAIT = "trap exit TERM; sleep 9999 & wait";
-const KINDS =
-  /\b(?:deployment|(?:stateful|daemon|replica)set|(?:cron)?job|namespace|persistentvolume\w*|pvc|claim|networkpolicy|configmap|serviceaccount|probe|preemption)s?\b| -n /i;
 const names: string[] = [];
 
 function service(script: string, keys: object = {}): object {
@@ -126,7 +125,13 @@ describe.concurrent("a compose project", { timeout: 600_000 }, () => {
     write(file({ environment: ["A=1"] }), rest);
     await type("tri apply");
     expect(await type("tri undo --yes")).toContain("words-file returns to revision 1");
-    for (const line of ["ps -a", "top", "why", "history", "rollback --history", "volume ls"])
+    const lastCommand = async () => (await type("tri history")).trim().split("\n").at(-1)!.split(" ")[0]!;
+    expect(await type(`tri history ${await lastCommand()}`)).toContain("web: changed\n  environment A");
+    await type("tri scale web=2");
+    const scaled = await lastCommand();
+    await type("tri scale web=3");
+    expect(await type(`tri undo ${scaled} --yes`, 1)).toContain("web has changed since, in replicas");
+    for (const line of ["ps -a", "top", "why", "why volume/data", "events", "history", "rollback --history", "volume ls"])
       await type(`tri ${line} -p words-file`);
     for (const line of [
       "restart migrate",

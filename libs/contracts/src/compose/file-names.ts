@@ -1,5 +1,5 @@
 /** The names of a project's objects in the terms of its compose file, for readers who do not know Kubernetes' kinds. */
-import { type KubeObject, MANIFEST_SERVICE, VOLUME_ANNOTATIONS, podTemplateOf } from "@trireme/api";
+import { type Event, type KubeObject, MANIFEST_SERVICE, VOLUME_ANNOTATIONS, podTemplateOf } from "@trireme/api";
 import { isReleased } from "./converted.ts";
 import { NAME_LABEL } from "./depends-on.ts";
 import { isComposeService } from "./marker.ts";
@@ -36,4 +36,11 @@ export function nameInFile(object: KubeObject): string {
   if (podTemplateOf(object) !== undefined) return service ?? metadata.name;
   if (service !== undefined && PARTS[kind] !== undefined) return `${PARTS[kind]} of ${service}`;
   return `${NOUNS[kind] ?? kind.toLowerCase()} ${metadata.name}`;
+}
+
+/** Like {@link nameInFile}, for an object that may no longer exist. `service` is its service, if that is known. */
+export function subjectInFile({ kind = "", name = "" }: Event["involvedObject"], service?: string): string {
+  if (/^(?:Deployment|\w+Set|(?:Cron)?Job)$/.test(kind)) return service ?? name;
+  if (kind === "HealthReport") return `project ${name}`;
+  return nameInFile({ kind, metadata: { name, labels: { [NAME_LABEL]: name } } });
 }

@@ -18,6 +18,7 @@ import { type ReactNode, useState } from "react";
 import { send } from "../api/http.ts";
 import { useList } from "../api/lists.ts";
 import { desiredOf, masked } from "../model/editing.ts";
+import { subjectOf } from "../model/events.ts";
 import { counted, formatMoment, formatUser, printable } from "../model/format.ts";
 import { PROJECTS } from "../model/kinds.ts";
 import { command, objectLink } from "../model/links.ts";
@@ -62,7 +63,7 @@ function describeRelease({ restored, revision, rollback }: ProjectRevision): str
 
 /** One change, or the whole `entry` that starts with it. */
 export function ChangeLine({ change, entry }: { change: Change; entry?: CommandEntry | undefined }) {
-  const { verb, user, object, time } = change;
+  const { verb, user, time } = change;
   const { id, name, changes } = entry ?? { id: change.id, name: "", changes: [change] };
   const projects = useList(PROJECTS).items;
   const { text, revision, outcome } = describeEntry({ changes }, entry ? projects : []);
@@ -72,7 +73,7 @@ export function ChangeLine({ change, entry }: { change: Change; entry?: CommandE
     ? [describeRelease(revision), namespace]
     : isCommand
       ? ["ran", name || "a release"]
-      : [`${PAST[verb]} ${object.kind}`, object.name];
+      : [PAST[verb], subjectOf(change, projects)];
   const mark = isCommand && changes.some((one) => one.verb !== verb) ? "update" : verb;
   return (
     <div className="entry">
@@ -104,6 +105,7 @@ function ObjectDiff({ label, before, after }: Pick<ChangeObjects, "before" | "af
 /** Shows a change as a diff, or the changes of a command, and offers its undo. */
 export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void }) {
   const [isUndoing, setUndoing] = useState(false);
+  const projects = useList(PROJECTS).items;
   const { data, error } = useQuery({
     queryKey: [CHANGE_PATH, id],
     queryFn: async () => ({ ...(await readChange(send, id)), entry: isCommandId(id) && (await readEntry(send, id)) }),
@@ -112,7 +114,7 @@ export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void 
   });
   if (data && isUndoing) return <UndoDialog id={id} change={data.change} onClose={onClose} />;
   const { verb = "update", user = "", object, time = 0 } = data?.change ?? {};
-  const title = data?.entry ? data.entry.name : object && `${object.kind} ${object.name} was ${PAST[verb]}`;
+  const title = data?.entry ? data.entry.name : object && `${subjectOf({ object }, projects)} was ${PAST[verb]}`;
   return (
     <Modal wide title={title || `Change ${id}`} onClose={onClose}>
       <Problems error={error} />
@@ -159,7 +161,8 @@ function UndoDialog({ id, change, onClose }: { id: string; change: Change; onClo
     staleTime: Infinity,
     gcTime: 0,
   });
-  const subject = plan?.command ? plan.command.name || "a release" : `${change.object.kind} ${change.object.name}`;
+  const projects = useList(PROJECTS).items;
+  const subject = plan?.command ? plan.command.name || "a release" : subjectOf(change, projects);
   const isRestore = !plan?.command && change.verb === "delete";
   const run = async (): Promise<string> => {
     const losses = await runUndo(send, plan!, undefined, (ms) => new Promise((resolve) => setTimeout(resolve, ms)));
@@ -195,7 +198,7 @@ function UndoDialog({ id, change, onClose }: { id: string; change: Change; onClo
         <p>This makes {counted(plan.steps.length, "write")} with your permissions.</p>
       )}
       {plan?.steps.map((step) => (
-        <Step key={step.object.uid + step.verb} step={step} open={plan.steps.length === 1} />
+        <Step key={step.object.uid + step.verb} step={step} subject={subjectOf(step, projects)} open={plan.steps.length === 1} />
       ))}
     </Confirm>
   );
@@ -204,13 +207,15 @@ function UndoDialog({ id, change, onClose }: { id: string; change: Change; onClo
 /** A write of a plan. Its diff is rendered once it is opened. */
 export function Step({
   step,
+  subject,
   open = false,
 }: {
-  step: Pick<UndoStep, "verb" | "current" | "desired"> & { object: { kind: string; name: string } };
+  step: Pick<UndoStep, "verb" | "current" | "desired">;
+  subject: string;
   open?: boolean;
 }) {
   const [isOpen, setOpen] = useState(open);
-  const title = `${STEP_VERBS[step.verb]} ${step.object.kind} ${step.object.name}`;
+  const title = `${STEP_VERBS[step.verb]} ${subject}`;
   return (
     <details className="step" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>{title}</summary>

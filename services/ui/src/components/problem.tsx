@@ -124,7 +124,7 @@ export function describeEnd({ container, exitCode, signal, reason, outOfMemory }
 
 /** The last lines and probe failures of a container. */
 export function Evidence({ of: { lastLines, probeFailures } }: { of: PostMortem }) {
-  const probes = probeFailures.slice(-2).map(({ probe, message }) => `[${probe} probe] ${message}`);
+  const probes = probeFailures.slice(-2).map(({ probe, message }) => `[${probe} check] ${message}`);
   const lines = [...lastLines.slice(-MAX_LINES), ...new Set(probes)];
   return lines.length > 0 && <pre className="excerpt">{lines.map(printable).join("\n")}</pre>;
 }

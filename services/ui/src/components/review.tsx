@@ -62,16 +62,16 @@ export function Review({ plan }: { plan: Plan }) {
 }
 
 function Steps({ change: { result, object, before: current, after: desired = object } }: { change: Change }) {
-  const named = { kind: object.kind ?? "", name: object.metadata.name };
+  const subject = `${object.kind} ${object.metadata.name}`;
   return (
     <>
       {(result === "deleted" || result === "replaced") && (
-        <Step step={{ verb: "delete", object: named, current, desired: undefined }} />
+        <Step step={{ verb: "delete", current, desired: undefined }} subject={subject} />
       )}
       {(result === "created" || result === "replaced") && (
-        <Step step={{ verb: "create", object: named, current: undefined, desired }} />
+        <Step step={{ verb: "create", current: undefined, desired }} subject={subject} />
       )}
-      {result === "configured" && <Step step={{ verb: "update", object: named, current, desired }} />}
+      {result === "configured" && <Step step={{ verb: "update", current, desired }} subject={subject} />}
     </>
   );
 }

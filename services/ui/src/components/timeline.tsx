@@ -16,7 +16,7 @@ import { type ReactNode, useState } from "react";
 import { useList } from "../api/lists.ts";
 import { useHistory, usePostMortems } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
-import { isScaling, messageOf, notableOf } from "../model/events.ts";
+import { isScaling, messageOf, notableOf, subjectOf } from "../model/events.ts";
 import { formatMoment, formatUser, printable } from "../model/format.ts";
 import { PODS, PROJECTS, REPORTS } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
@@ -99,7 +99,7 @@ export function Timeline({ query, pods, includes = () => true, releases = [], ch
           <ol className="entries" aria-label="Timeline">
             {groups.slice(0, count).map((group) => (
               <li key={group.at(-1)!.id}>
-                <Line item={group[0]!} times={group.length} />
+                <Line item={group[0]!} times={group.length} projects={projects} />
               </li>
             ))}
           </ol>
@@ -145,7 +145,7 @@ function toneOf(item: Item): Tone {
   return isAlert(item) ? "ok" : isScaling(item) ? "busy" : "idle";
 }
 
-function Line({ item, times }: { item: Item; times: number }) {
+function Line({ item, times, projects }: { item: Item; times: number; projects: readonly Project[] }) {
   if (item.type === "change") return <ChangeLine change={item} entry={item.entry} />;
   const repeats = times > 1 && <span className="tag">{times} times</span>;
   return (
@@ -182,9 +182,9 @@ function Line({ item, times }: { item: Item; times: number }) {
       ) : (
         <div className="entry-text">
           <span>
-            {item.object.kind} <strong>{item.object.name}</strong>: {printable(item.reason)} {repeats}
+            <strong>{subjectOf(item, projects)}</strong>: {printable(item.reason)} {repeats}
           </span>
-          <span className="muted">{printable(messageOf(item))}</span>
+          <span className="muted">{printable(messageOf(item, projects))}</span>
         </div>
       )}
       <Age of={item.time} ago />

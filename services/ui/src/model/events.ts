@@ -1,5 +1,7 @@
-import { probeFailure, schedulingCause } from "@trireme/diagnosis";
-import type { EventEntry } from "@trireme/history";
+import type { Project } from "@trireme/api";
+import { subjectInFile } from "@trireme/contracts";
+import { messageInFile, probeFailure, schedulingCause } from "@trireme/diagnosis";
+import type { EventEntry, HistoryEntry } from "@trireme/history";
 import { PROJECTS } from "./kinds.ts";
 
 /** A container that is not ready this soon after its start may still be starting. */
@@ -7,8 +9,20 @@ const START_MS = 60_000;
 
 export const isScaling = ({ reason }: EventEntry): boolean => reason === "SuccessfulRescale";
 
-export const messageOf = ({ message, reason }: EventEntry): string =>
-  reason === "FailedScheduling" ? schedulingCause(message) : message;
+/** Whether an entry is described in the terms of a compose file, and not with the kinds of Kubernetes. */
+function isInProject({ object }: Pick<HistoryEntry, "object">, projects: readonly Project[]): boolean {
+  return projects.some(({ metadata }) => metadata.name === (object.namespace ?? object.name));
+}
+
+/** Names the object of an event or a change. */
+export function subjectOf(entry: Pick<HistoryEntry, "object">, projects: readonly Project[]): string {
+  return isInProject(entry, projects) ? subjectInFile(entry.object) : `${entry.object.kind} ${entry.object.name}`;
+}
+
+export function messageOf(event: EventEntry, projects: readonly Project[]): string {
+  if (isInProject(event, projects)) return messageInFile(event);
+  return event.reason === "FailedScheduling" ? schedulingCause(event.message) : event.message;
+}
 
 /** Returns the events that are not routine: scaling, and the warnings that no other row of a timeline explains. */
 export function notableOf(events: readonly EventEntry[]): EventEntry[] {

@@ -12,7 +12,7 @@ export function TimelinePage() {
     <Page
       title="Timeline"
       subtitle="Who changed what, and what failed. Open a change to see its diff, or to undo it."
-      command={shown ? `tri history -n ${shown}` : "tri history -A"}
+      command={shown ? `tri history -p ${shown}` : "tri history -A"}
     >
       <Timeline query={{ namespace }} pods={{ namespace }}>
         <NamespaceSelect value={namespace} onChange={setNamespace} />

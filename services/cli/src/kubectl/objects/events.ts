@@ -1,6 +1,6 @@
 import { type Event, humanAge } from "@trireme/api";
-import { NAME_LABEL, isComposeService, nameInFile } from "@trireme/contracts";
-import { schedulingCause } from "@trireme/diagnosis";
+import { isComposeService, subjectInFile } from "@trireme/contracts";
+import { messageInFile } from "@trireme/diagnosis";
 import type { Target } from "./resolve.ts";
 
 /** The alphabet of generated names. It has no vowels, so `web-admin` is not mistaken for a pod of `web`. */
@@ -59,22 +59,8 @@ export function inFileTerms(events: readonly Event[], workloads: readonly Target
     const owner = workloads.find((one) => isAbout(one, event) || isAboutDependent(one, event));
     if (owner ? !services.includes(owner) : !projects.has(about.namespace)) return event;
     if (ROUTINE.has(reason)) return [];
-    return { ...event, subject: subjectInFile(about, owner), message: messageInFile(event) };
+    return { ...event, subject: subjectInFile(about, owner?.object.metadata.name), message: messageInFile(event) };
   });
-}
-
-function subjectInFile({ kind = "", name = "" }: Event["involvedObject"], owner: Target | undefined): string {
-  // An event outlives a service that was removed.
-  if (/^(?:Deployment|\w+Set|(?:Cron)?Job)$/.test(kind)) return owner?.object.metadata.name ?? name;
-  if (kind === "HealthReport") return `project ${name}`;
-  return nameInFile({ kind, metadata: { name, labels: { [NAME_LABEL]: name } } });
-}
-
-function messageInFile({ message = "", reason }: Event): string {
-  if (reason === "BackoffLimitExceeded") return "The run has failed";
-  if (reason === "DeadlineExceeded") return "The run was stopped";
-  if (reason === "FailedScheduling") return schedulingCause(message);
-  return reason === "Unhealthy" ? message.replace(/^\w+ probe\b/, "Check") : message;
 }
 
 function lastSeen({ series, lastTimestamp, eventTime, metadata }: Event): string {
