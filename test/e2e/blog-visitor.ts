@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { text } from "node:stream/consumers";
+import { errorFrom } from "@trireme/base";
 import { openLoop } from "./http.ts";
 import { expectThat } from "./process.ts";
 
@@ -93,11 +94,19 @@ export class BlogVisitor {
     const lost: Write[] = [];
     for (const write of due) {
       const { id, kind, path } = write;
-      const isLost = kind === "article" ? titles.has(id) : (await this.#send(path).catch(String)) !== id;
+      const isLost = kind === "article" ? titles.has(id) : (await this.#readUpload(path)) !== id;
       if (isLost) lost.push(write);
     }
     for (const write of lost) this.#ledger.delete(write);
     return lost;
+  }
+
+  /** Returns undefined if the blog has no such file. Rejects after any other failure, which proves no loss. */
+  async #readUpload(path: string): Promise<string | undefined> {
+    return this.#send(path).catch((thrown: unknown) => {
+      if (errorFrom(thrown).message !== "HTTP 404") throw thrown;
+      return undefined;
+    });
   }
 
   /** Sends a GET, or a POST of `body`, on a new connection. Returns the body of a successful response. */

@@ -1,4 +1,4 @@
-/** The blog on three machines that begin with 0.5.0, and the commands with which its operator causes each event. */
+/** The blog on three machines that begin with the last release, and the commands with which its operator causes each event. */
 import { mkdirSync, statfsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Prng, sleep } from "@trireme/base";
@@ -9,13 +9,11 @@ import { untilProtected, uploadsMachine } from "../bench/events/trireme.ts";
 import { memoryOf } from "../bench/memory/readings.ts";
 import { CLUSTER, type ClusterStatus, ROOT, useKubeconfig } from "../e2e/cluster.ts";
 import { expectThat, run } from "../e2e/process.ts";
-import { extractRelease } from "../last-release.ts";
+import { extractRelease, lastRelease } from "../last-release.ts";
 import { NEXT_VERSION, copyAsNextVersion } from "../next-build.ts";
 import type { Event } from "./events.ts";
 import type { Announcement } from "./judge.ts";
 
-/** Compatibility is guaranteed from this version on. */
-const OLDEST = { version: "0.5.0", commit: "881e3f1c5" };
 /** As in compose.three-machines.yaml. */
 export const MAX_LOSS_MS = 120_000;
 const COMMAND_TIMEOUT_MS = 900_000;
@@ -58,7 +56,7 @@ export class Site {
     ensureBuilt("bundles", "images", "patroni");
     copyAsNextVersion(join(this.#work, "next"));
     mkdirSync(this.#checkout);
-    extractRelease(OLDEST, this.#checkout);
+    extractRelease(lastRelease()!, this.#checkout);
     // A checkout downloads these only on request.
     await this.#tri(["dev", "install", "restic", "rclone"]);
     await this.#tri(["up", "--small", "--servers=3", "--disk-size=8Gi"]);

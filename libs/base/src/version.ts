@@ -1,5 +1,5 @@
 /** The version of Trireme. A test keeps it equal to that of package.json and CHANGELOG.md. */
-export const VERSION = "0.5.0";
+export const VERSION = "0.6.0";
 
 /** The Kubernetes minor version that servers and nodes implement. CONTRIBUTING.md says how to raise it. */
 export const KUBERNETES_MINOR = 36;
