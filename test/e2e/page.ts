@@ -15,9 +15,9 @@ import type { Finished } from "./process.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const BLOCK = /^```(\w+)\n([^]*?)^```$(?:\s*<!-- run: (.*) -->)?/gm;
-/** The words of Kubernetes that a user of compose files must not meet without `--verbose`. */
+/** The words of Kubernetes that a user of compose files must not meet without `--verbose`, except in a setting. */
 export const KINDS =
-  /\b(?:deployment|(?:stateful|daemon|replica)set|(?:cron)?job|namespace|persistentvolume\w*|pvc|claim|networkpolicy|configmap|serviceaccount|probe|preemption)s?\b| -n /i;
+  /(?<!exempt-)\b(?:deployment|(?:stateful|daemon|replica)set|(?:cron)?job|namespace|persistentvolume\w*|pvc|claim|networkpolicy|configmap|serviceaccount|probe|preemption)s?\b| -n /i;
 /** The guides for users of manifests. */
 const KUBERNETES_GUIDES = ["docs/guides/grpc.md", "docs/guides/testing.md"];
 export const FILE_NAME = /^(?:#|\/\/) ([\w-]*\.\w+)\n/;

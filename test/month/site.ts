@@ -1,4 +1,4 @@
-/** The blog on three machines that begin with the last release, and the commands with which its operator causes each event. */
+/** The blog on three machines of the last release, and the commands with which its operator causes each event. */
 import { mkdirSync, statfsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Prng, sleep } from "@trireme/base";

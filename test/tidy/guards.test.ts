@@ -12,7 +12,7 @@ const DESTRUCTIVE = [
 ];
 /** A command for data with a name filled in, unlike those in help texts. */
 const ADVISES =
-  /(?:tri volume (?:import|export|move)|tri undo|delete volume|--reuse-volume|--switch-volumes) \$\{|patch pvc\/|--volumes`? deletes/;
+  /(?:tri volume (?:import|export|move)|tri undo|delete (?:pvc|volume)|--reuse-volume|--switch-volumes) \$\{|patch pvc\/|--volumes`? deletes/;
 
 const texts = new Map(readRepo().map(({ path, text }) => [path, text]));
 const sources = [...texts.keys()].filter((path) => /^(?:libs|services)\/[^/]+\/src\/.*(?<!\.test)\.tsx?$/.test(path));

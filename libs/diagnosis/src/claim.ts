@@ -1,5 +1,5 @@
 import { NO_PROVISIONER, type PersistentVolumeClaim, SELECTED_NODE } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, RESTORED_FROM, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { LOCAL_PATH_PROVISIONER, RESTORED_FROM, VOLUME_ANNOTATIONS, isFromComposeFile } from "@trireme/contracts";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
@@ -12,8 +12,8 @@ const LOCAL_CLASS = "local-path";
 /** Diagnoses a claim. Returns undefined if it is only waiting for its first consumer to be scheduled. */
 export function diagnoseClaim(facts: Facts, claim: PersistentVolumeClaim): Diagnosis | undefined {
   const { storageClassName: className, volumeName, accessModes = [] } = claim.spec;
-  if (claim.status?.phase === "Bound")
-    return diagnoseLostVolume(facts, claim) ?? healthy(claim, `is bound to volume ${volumeName}`);
+  const bound = isFromComposeFile(claim) ? "is ready" : `is bound to volume ${volumeName}`;
+  if (claim.status?.phase === "Bound") return diagnoseLostVolume(facts, claim) ?? healthy(claim, bound);
   const { annotations = {} } = claim.metadata;
   const { [VOLUME_ANNOTATIONS.folder]: folder, [VOLUME_ANNOTATIONS.nfs]: nfs, [RESTORED_FROM]: deleted } = annotations;
   if (nfs !== undefined) {

@@ -143,7 +143,7 @@ export async function listTargets(client: Api, resources: readonly object[]) {
     (await listAll(client, resource)).map((one) => ({
       resource,
       object: { ...one, kind: resource.kind },
-      place: `namespace ${one.metadata.namespace}`,
+      place: `project ${one.metadata.namespace}`,
     })),
   );
   return (await Promise.all(lists)).flat();

@@ -98,9 +98,16 @@ it("names the volume of the group that excludes a node", () => {
   expect(JSON.stringify(explanation)).toContain('{"type":"moveVolume","claim":"v1","volume":"v1"}');
 });
 
-it("reads a bounded part of a group that a tenant has listed", () => {
-  const annotations = { [VOLUME_ANNOTATIONS.group]: "\n".repeat(260_000) };
-  const claims = [{ metadata: { name: "v1", namespace: "shop", annotations }, spec: {} }];
-  const pod = member("a", ...Array.from({ length: 5000 }, () => "v1"));
-  expect(placeAll(clusterOf({ nodes: NODES, pods: [], claims }), pod)).toEqual(["pending"]);
+it.each([
+  [255, true],
+  [256, false],
+])("reads only the first names of a group, which a tenant lists: after %i others", (others, isRead) => {
+  const annotations = { [VOLUME_ANNOTATIONS.group]: `${"\n".repeat(others)}v2` };
+  const claims = [
+    { metadata: { name: "v1", namespace: "shop", annotations }, spec: { storageClassName: "c" } },
+    { metadata: { name: "v2", namespace: "shop" }, spec: { volumeName: "v2" } },
+  ];
+  const volumes = [{ metadata: { name: "v2" }, spec: local("gone") }];
+  const [node] = placeAll(clusterOf({ nodes: NODES, pods: [], claims, volumes, classes: [CLASS] }), A);
+  expect(node === "pending").toBe(isRead);
 });

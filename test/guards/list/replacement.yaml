@@ -73,7 +73,7 @@
   destroys: the content of volumes, and their pods
   test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
   guards:
-    - it: claim b has no volume
+    - it: volume b has no folder yet
       code: "|| volume.spec.claimRef?.uid !== claim?.metadata.uid"
       without: ""
 - file: services/controllers/src/storage/persistentvolume/advance-replacement.ts

@@ -42,5 +42,7 @@ export function nameInFile(object: KubeObject): string {
 export function subjectInFile({ kind = "", name = "" }: Event["involvedObject"], service?: string): string {
   if (/^(?:Deployment|\w+Set|(?:Cron)?Job)$/.test(kind)) return service ?? name;
   if (kind === "HealthReport") return `project ${name}`;
-  return nameInFile({ kind, metadata: { name, labels: { [NAME_LABEL]: name } } });
+  // The other parts of a service have its name.
+  const labels = kind === "Secret" || kind === "ConfigMap" ? {} : { [NAME_LABEL]: name };
+  return nameInFile({ kind, metadata: { name, labels } });
 }

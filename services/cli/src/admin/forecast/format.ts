@@ -11,16 +11,16 @@ export function formatForecast({
   seconds,
 }: Forecast): string {
   const pending = moves.flatMap((one) =>
-    one.pending === undefined ? [] : [`${one.workload} (${one.namespace}): ${one.pending}`],
+    one.pending === undefined ? [] : [`${serviceOf(one.workload)} (${one.namespace}): ${one.pending}`],
   );
   const availability = unavailable.length === 0 ? " No service would lose ready pods." : "";
   return [
     table(
       "Pods",
-      ["NAMESPACE", "WORKLOAD", "POD", "FROM", "TO", "READY AFTER"],
+      ["PROJECT", "SERVICE", "POD", "FROM", "TO", "READY AFTER"],
       moves.map((one) => [
         one.namespace,
-        one.workload,
+        serviceOf(one.workload),
         one.pod ?? "<new>",
         one.from ?? "-",
         one.to ?? (one.pending === undefined ? "<not replaced>" : "<pending>"),
@@ -29,15 +29,15 @@ export function formatForecast({
     ),
     table(
       "Volumes",
-      ["NAMESPACE", "VOLUME", "FROM", "TO"],
+      ["PROJECT", "VOLUME", "FROM", "TO"],
       volumes.map((one) => [one.namespace, one.claim, one.from, one.to]),
     ),
     table(
       "Availability",
-      ["NAMESPACE", "WORKLOAD", "FEWEST READY", "DEGRADED FOR", "NONE READY FOR"],
+      ["PROJECT", "SERVICE", "FEWEST READY", "DEGRADED FOR", "NONE READY FOR"],
       unavailable.map((one) => [
         one.namespace,
-        one.workload,
+        serviceOf(one.workload),
         `${one.lowestReady}/${one.ready}`,
         duration(one.degradedSeconds),
         one.lowestReady > 0 ? "-" : duration(one.downSeconds),
@@ -45,7 +45,7 @@ export function formatForecast({
     ),
     table(
       "Disruption budgets",
-      ["NAMESPACE", "POD", "BLOCKED FOR", "REASON"],
+      ["PROJECT", "POD", "BLOCKED FOR", "REASON"],
       blocked.map((one) => [one.namespace, one.pod, duration(one.seconds), one.reason]),
     ),
     section("Pending", [...new Set(pending)]),
@@ -55,6 +55,9 @@ export function formatForecast({
     `${availability}\n`,
   ].join("");
 }
+
+/** Returns the name in a reference such as `deployment/web`. */
+const serviceOf = (workload: string): string => workload.slice(workload.indexOf("/") + 1);
 
 function table(title: string, header: readonly string[], rows: readonly (readonly string[])[]): string {
   const text = formatTable([header, ...rows]);
@@ -74,6 +77,6 @@ function duration(seconds: number | null): string {
 export function stoppedServices({ moves, unavailable }: Forecast): string[] {
   return unavailable.flatMap(({ downSeconds, namespace, workload }) => {
     const isPending = moves.some((one) => one.pending && one.namespace === namespace && one.workload === workload);
-    return downSeconds === null && isPending ? `${workload.split("/")[1]} of ${namespace}` : [];
+    return downSeconds === null && isPending ? `${serviceOf(workload)} of ${namespace}` : [];
   });
 }

@@ -143,8 +143,8 @@ async function show(send: Send, id: string, options: HistoryOptions): Promise<vo
   const steps = all.map(({ change, before, after }) => ({ ...change, current: before, desired: after }));
   const groups = isVerbose() || options.showSecrets ? undefined : groupSteps(steps);
   if (groups !== undefined) {
-    const command = entry ?? groupByCommand([all[0]!.change])[0]!;
-    process.stdout.write(formatCommand(command, groups, Date.now(), styleOf(options)));
+    const subject = { change: all[0]!.change, command: entry };
+    process.stdout.write(formatCommand(subject, groups, Date.now(), styleOf(options)));
     return;
   }
   for (const { change, before, after } of all) {

@@ -12,5 +12,5 @@ export function formatSafeguards({ safeguards }: Verdict): string {
   const rows = safeguards.map(({ expiryTime = "-", lastSuccessTime = "-", namespace, state, subject }) =>
     [namespace, subject, state, lastSuccessTime, expiryTime].map((cell) => plainLine(cell)),
   );
-  return formatRows([["NAMESPACE", "SAFEGUARD", "STATE", "LAST SUCCESS", "EXPIRES"], ...rows]);
+  return formatRows([["PROJECT", "SAFEGUARD", "STATE", "LAST SUCCESS", "EXPIRES"], ...rows]);
 }

@@ -129,7 +129,7 @@ async function recover(host: Machine, yes: boolean, progress: Progress, stop: ()
   const files = await withStoreFiles(host, programs, (found) => found);
   if (isRecovered(dir, files)) return void process.stdout.write(`${name} is already the only server\n`);
   const servers = serversIn(files);
-  const members = await progress.step("probe servers", () => probeMembers(servers, `${dir}/pki`));
+  const members = await progress.step("contact the servers", () => probeMembers(servers, `${dir}/pki`));
   process.stdout.write(describeRecovery(name, files, members));
   const others = servers.flatMap((server) => (server.name === name ? [] : [server.name])).join(", ");
   if (!yes) await confirm(`This permanently removes ${others} from the cluster.`);

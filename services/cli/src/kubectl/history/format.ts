@@ -76,27 +76,33 @@ function formatGroup(heading: string, details: readonly string[], { paint }: Dif
   return [paint("bold", plainLine(heading)), ...details.map((line) => `  ${plainLine(line)}`), ""].join("\n");
 }
 
-function describeCommand({ id, name, time, user }: CommandEntry, now: number): string {
+/** One change, or the whole command that it is part of. */
+type Subject = Pick<UndoPlan, "change" | "command">;
+
+function describeSubject({ change, command }: Subject, isInProject: boolean, now: number): string {
+  if (command === undefined) {
+    const action = change.command?.name ? `ran ${change.command.name}` : "made it";
+    return describeChange(change, now, isInProject ? action : undefined);
+  }
+  const { id, name, time, user } = command;
   return `command ${id}: ${shownUser(user)} ran ${name || "a release"} ${humanDuration(now - time)} ago`;
 }
 
 /** Formats what a command has changed in a project. */
-export function formatCommand(entry: CommandEntry, groups: readonly StepGroup[], now: number, style: DiffStyle) {
+export function formatCommand(plan: Subject, groups: readonly StepGroup[], now: number, style: DiffStyle): string {
   const sections = groups.map(({ action, details, subject }) =>
     formatGroup(`${subject}: ${action.recorded}`, details, style),
   );
-  return `${printable(describeCommand(entry, now))}\n\n${sections.join("")}`;
+  return `${printable(describeSubject(plan, true, now))}\n\n${sections.join("")}`;
 }
 
 /** Formats the plan of an undo: its `groups` if there are any, and otherwise the difference of each object. */
 export function formatUndo(plan: UndoPlan, groups: readonly StepGroup[] | undefined, now: number, style: DiffStyle) {
-  const { change, command, steps, losses } = plan;
+  const { steps, losses } = plan;
   const sections =
     groups?.map(({ action, details, subject }) => formatGroup(`${action.planned} ${subject}`, details, style)) ??
     formatSteps(steps, style);
   const notes = losses.length === 0 ? "" : `\nNote:\n${losses.map((loss) => `- ${printable(loss)}\n`).join("")}`;
-  const subject = command
-    ? describeCommand(command, now)
-    : describeChange(change, now, groups && (change.command?.name ? `ran ${change.command.name}` : "made it"));
+  const subject = describeSubject(plan, groups !== undefined, now);
   return `Undo ${printable(subject)}\n\n${sections.join("")}${notes}`;
 }

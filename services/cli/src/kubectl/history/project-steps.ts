@@ -1,5 +1,5 @@
 /** The steps of a command, or of its undo, in the terms of a compose file. */
-import { type KubeObject, MANIFEST_SERVICE, type PersistentVolume, podTemplateOf } from "@trireme/api";
+import { type KubeObject, MANIFEST_SERVICE, type PersistentVolume, SECRET_LABEL, podTemplateOf } from "@trireme/api";
 import { NAME_LABEL, isFromComposeFile, nameInFile } from "@trireme/contracts";
 import { type UndoPlan, isOfProject, isOfRevision } from "@trireme/history";
 import { summarize } from "@trireme/release";
@@ -43,8 +43,11 @@ function detailsOf({ current: before, desired: after }: Step): string[] {
 
 /** Groups the steps of a command or an undo. Returns undefined unless they change a project. */
 export function groupSteps(steps: readonly Step[]): StepGroup[] | undefined {
-  const isOwn = (step: Step): boolean =>
-    isOfProject(step) || step.object.kind === "ProjectRestore" || isFromComposeFile(objectOf(step));
+  const isOwn = (step: Step): boolean => {
+    const object = objectOf(step);
+    const isStoredSecret = object.metadata.labels?.[SECRET_LABEL] !== undefined;
+    return isOfProject(step) || object.kind === "ProjectRestore" || isStoredSecret || isFromComposeFile(object);
+  };
   if (!steps.some(isOwn)) return undefined;
   return [...Map.groupBy(steps, subjectOf)].map(([subject, own]) => ({
     subject,

@@ -54,8 +54,8 @@ const WORKLOADS: readonly ResourceType[] = [DEPLOYMENTS, STATEFULSETS, DAEMONSET
 const MAX_SUGGESTIONS = 20;
 
 /**
- * Finds a resource by one of its names, as kubectl does: `backups`, `bk`, `backups.example.com`. `volume` means a claim,
- * unless a custom resource has that name. Throws NotFound.
+ * Finds a resource by one of its names, as kubectl does: `backups`, `bk`, `backups.example.com`. `volume` means a
+ * claim, unless a custom resource has that name. Throws NotFound.
  */
 export async function findResource(client: ApiClient, word: string): Promise<ResourceType> {
   const [name = "", ...rest] = word.toLowerCase().split(".");

@@ -12,7 +12,7 @@ const BRANCH_VARIABLES = ["GITHUB_HEAD_REF", "GITHUB_REF_NAME", "CI_COMMIT_REF_N
  * For a missing object, git starts `git fetch`, which can run the repository's hooks even if no protocol is allowed.
  * With these paths it finds no program to start.
  */
-const NO_PROGRAMS = { PATH: devNull, GIT_EXEC_PATH: devNull };
+const NO_PROGRAMS = { PATH: devNull, GIT_EXEC_PATH: devNull, GIT_ALLOW_PROTOCOL: "" };
 
 /**
  * Returns the output of git, which is empty without git or a repository. A pod may have written the repository's

@@ -60,7 +60,7 @@ it("lists the snapshots of all claims, newest first", () => {
   ];
   expect(describeSnapshots([], 0)).toBe("no snapshots found\n");
   expect(describeSnapshots(claims, 9000).replaceAll(/ +/g, " ").split("\n")).toEqual([
-    "SNAPSHOT CLAIM TIME AGE SIZE",
+    "SNAPSHOT VOLUME TIME AGE SIZE",
     "b2 logs 1970-01-01T00:00:02Z 7s 5 B",
     "a1 data 1970-01-01T00:00:01Z 8s unknown",
     "",

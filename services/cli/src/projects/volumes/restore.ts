@@ -28,5 +28,5 @@ export function describeSnapshots(claims: readonly PersistentVolumeClaim[], now:
     ]);
   return rows.length === 0
     ? "no snapshots found\n"
-    : formatTable([["SNAPSHOT", "CLAIM", "TIME", "AGE", "SIZE"], ...rows]);
+    : formatTable([["SNAPSHOT", "VOLUME", "TIME", "AGE", "SIZE"], ...rows]);
 }

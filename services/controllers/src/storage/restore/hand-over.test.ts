@@ -142,14 +142,14 @@ it("moves the other volumes if an obsolete move cannot be withdrawn", async () =
   expect((await run()).request).toMatchObject({ others: ["b"] });
 });
 
-it("waits for its own move beyond the deadline", async () => {
-  const { cluster, run } = setUp();
-  await run();
-  cluster.clock.advance(DEADLINE_MS.all);
-  expect((await run()).phase).toBe("Moving");
+it("does not wait for the move of a claim that only names a volume", async () => {
+  const { put, run } = setUp([]);
+  const spec = { volumeName: "a", replace: { id: "forged", source: "move", isHandOver: true, node: "n2" } };
+  put(PERSISTENTVOLUMECLAIMS, { metadata: { name: "second", namespace: "shop", uid: "second" }, spec });
+  expect((await run()).phase).toBe("Finished");
 });
 
-it.each([{}, { upTo: "Preparing" }, { source: "upload" }])("stops waiting for a request with %j", async (request) => {
+it.each([{ upTo: "Preparing" }, { source: "upload" }])("stops waiting for a request with %j", async (request) => {
   const { cluster, run } = withForgedRequest(request, ["c"]);
   expect((await run()).phase).toBe("Moving");
   cluster.clock.advance(DEADLINE_MS.all);

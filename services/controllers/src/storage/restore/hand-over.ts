@@ -58,8 +58,6 @@ interface Progress {
   readonly startedAt: number;
   /** The namespaces that had pods on the node. */
   readonly namespaces: ReadonlySet<string | undefined>;
-  /** The moves that it has requested, by {@link requestKey}. */
-  readonly requested: Set<string>;
   /** The attempts to move volumes. */
   rounds: number;
   /** Set once the first round has run. */
@@ -74,13 +72,6 @@ const isLeaving = (node: Node | undefined): boolean => node !== undefined && isN
 /** Whether a claim requests a move that ends by itself. A tenant can set `isHandOver` in any request. */
 const isMoving = ({ spec: { replace } }: PersistentVolumeClaim): boolean =>
   replace?.isHandOver === true && replace.source === "move" && !replace.upTo;
-
-const requestKey = ({ metadata }: PersistentVolumeClaim, id: string | undefined): string => `${metadata.uid}/${id}`;
-
-/** Whether a hand-over waits for the move of a claim. Only its own moves may outlast the deadline. */
-function isAwaited(claim: PersistentVolumeClaim, { requested }: Progress, elapsedMs: number): boolean {
-  return isMoving(claim) && (elapsedMs < DEADLINE_MS.all || requested.has(requestKey(claim, claim.spec.replace?.id)));
-}
 
 /** Returns the volumes that leave a node. Volumes that pods mount together do so all or not at all. Pure. */
 function leavingVolumes(node: string, facts: RecoveryFacts): PersistentVolume[][] {
@@ -156,7 +147,6 @@ export class HandOverController implements ReconcilerSpec {
     const progress = this.progress.get(name) ?? {
       startedAt: clock.monotonic(),
       namespaces: new Set(pods.map(({ metadata }) => metadata.namespace)),
-      requested: new Set<string>(),
       rounds: 0,
       hasStartedRound: false,
       hasMovedVolumes: false,
@@ -164,12 +154,11 @@ export class HandOverController implements ReconcilerSpec {
     this.progress.set(name, progress);
     const elapsedMs = clock.monotonic() - progress.startedAt;
     const step = await this.movePods(node, pods, elapsedMs);
-    const awaitsMove = moves.some(({ claim }) => isAwaited(claim, progress, elapsedMs));
     // A move that a tenant has requested must not hold up the first round.
-    if (step === "Replicas" || step === "Primaries" || (awaitsMove && progress.hasStartedRound)) return true;
+    if (step === "Replicas" || step === "Primaries" || (moves.length > 0 && progress.hasStartedRound)) return true;
     progress.hasMovedVolumes ||= !(await this.startRound(name, progress, elapsedMs));
     progress.hasStartedRound = true;
-    if (!progress.hasMovedVolumes || step === "Starting" || awaitsMove) return true;
+    if (!progress.hasMovedVolumes || step === "Starting" || moves.length > 0) return true;
     // The machine may run the controllers, whose election would prolong the wait of visitors.
     const slices = [...progress.namespaces].flatMap((namespace) => caches.endpointSlices.list(namespace));
     return elapsedMs < DEADLINE_MS.all && this.stayingNodes().length > 0 && isWaiting(slices);
@@ -215,7 +204,9 @@ export class HandOverController implements ReconcilerSpec {
     return claims.list().flatMap((claim) => {
       const { replace, volumeName = "" } = claim.spec;
       const volume = isMoving(claim) ? volumes.get("", volumeName) : undefined;
-      return volume && [homeOf(volume), replace?.node].includes(name) ? { claim, volume } : [];
+      // A tenant's claim may name a volume that it does not own. Its request would never end.
+      if (volume === undefined || volume.spec.claimRef?.uid !== claim.metadata.uid) return [];
+      return [homeOf(volume), replace?.node].includes(name) ? { claim, volume } : [];
     });
   }
 
@@ -235,9 +226,7 @@ export class HandOverController implements ReconcilerSpec {
       try {
         const node = placer.place(group);
         placed += 1;
-        const id = `hand-over-${clock.now()}`;
-        progress.requested.add(requestKey(claim, id));
-        await this.write(claim, { id, source: "move", isHandOver: true, node, others });
+        await this.write(claim, { id: `hand-over-${clock.now()}`, source: "move", isHandOver: true, node, others });
         log.info("handing over volume", { volume: group[0]!.metadata.name, from: name, to: node });
       } catch (thrown) {
         const { message } = thrown instanceof ProblemError ? thrown.problems[0]! : errorFrom(thrown);
@@ -247,7 +236,7 @@ export class HandOverController implements ReconcilerSpec {
     if (placed > 0) progress.rounds += 1;
     // Any other request may last for hours. The cache may still lack the moves of the last round.
     const awaitsRequest = elapsedMs < DEADLINE_MS.all && idle.length < groups.length;
-    return placed > 0 || awaitsRequest || groups.flat().some((one) => isAwaited(claimOf(one)!, progress, elapsedMs));
+    return placed > 0 || awaitsRequest || groups.flat().some((one) => isMoving(claimOf(one)!));
   }
 
   private async write(claim: PersistentVolumeClaim, request: ReplaceRequest | undefined): Promise<void> {
