@@ -24,7 +24,7 @@ export const EVICTION_SETTING: Setting<string> = pattern(
   (text) => parseThresholds(text) !== undefined,
   `SIGNAL<AMOUNT or SIGNAL<PERCENT%, separated by commas; signals are ${SIGNALS.join(", ")}`,
   DEFAULT,
-  "Thresholds of available resources below which a node evicts pods. A percentage for nodefs.available is capped at 5Gi.",
+  "A node stops pods if it has less than this free. A percentage for nodefs.available, its disk, is capped at 5Gi.",
 );
 
 /** Parses the eviction thresholds setting. Returns an empty list if it is invalid. */

@@ -58,19 +58,19 @@ export const CLUSTER_SETTINGS = {
   "pod-security.enforce": choice(
     POD_SECURITY_LEVELS,
     "privileged",
-    "Pod Security level that pods must meet in namespaces without an enforce label.",
+    "Pod Security level, or set of rules, that new pods must meet. A namespace can override it with a label.",
   ),
   "pod-security.enforce-version": isVersion("pod-security.enforce applies."),
   "pod-security.audit": choice(
     POD_SECURITY_LEVELS,
     "privileged",
-    "Pod Security level whose violations are logged, in namespaces without an audit label.",
+    "Pod Security level whose violations are logged. A namespace can override it with a label.",
   ),
   "pod-security.audit-version": isVersion("pod-security.audit applies."),
   "pod-security.warn": choice(
     POD_SECURITY_LEVELS,
     "baseline",
-    "Pod Security level whose violations return a warning, in namespaces without a warn label.",
+    "Pod Security level whose violations return a warning. A namespace can override it with a label.",
   ),
   "pod-security.warn-version": isVersion("pod-security.warn applies."),
   "pod-security.exempt-namespaces": names(
@@ -92,7 +92,7 @@ export const CLUSTER_SETTINGS = {
   "pods.seccomp-default": choice(
     ["RuntimeDefault", "Unconfined"],
     "RuntimeDefault",
-    "Seccomp profile for containers that do not specify one.",
+    "Filter of system calls (seccomp profile) for containers that do not specify one. Unconfined filters nothing.",
   ),
   "network.encryption": choice(
     ["none", "wireguard"],
@@ -114,7 +114,7 @@ export const CLUSTER_SETTINGS = {
   "network.virtual-ip-api": choice(
     ["holder", "published"],
     "holder",
-    "The API at network.virtual-ip: that of the holder, behind its firewall, or that of any server, open to everyone.",
+    "Who reaches the API at network.virtual-ip. holder: clients that its node's firewall admits. published: everyone.",
   ),
   "network.address-hook": ADDRESS_HOOK_SETTING,
   "pods.allowed-unsafe-sysctls": names(
@@ -126,21 +126,21 @@ export const CLUSTER_SETTINGS = {
   "nodes.eviction-pressure-transition-seconds": seconds(
     MAX_TRANSITION_SECONDS,
     300,
-    "How long a node keeps reporting pressure, and accepts no new pods, after the shortage has ended.",
+    "How long a node still accepts no new pods after a shortage according to nodes.eviction-hard has ended.",
   ),
   "nodes.fencing-seconds": seconds(
     FENCING_SECONDS.max,
     FENCING_SECONDS.default,
-    "How long a node without the control plane keeps running the pods that request fencing.",
+    "How long a node that cannot reach the servers waits before it kills its pods with trireme.dev/fencing: true.",
     FENCING_SECONDS.min,
   ),
   "volumes.keep-deleted-seconds": seconds(
     7 * DAY_SECONDS,
     DAY_SECONDS,
-    "How long the local volume of a deleted claim is kept for an undo, unless its node needs the disk.",
+    "How long a node keeps the data of a deleted volume for `tri undo`, unless the node needs the disk space.",
   ),
   "services.load-balancer": LOAD_BALANCER_SETTING,
-  "logs.keep-days": integer(0, 365, 7, "How long nodes keep post-mortems and the logs of ended containers."),
+  "logs.keep-days": integer(0, 365, 7, "How long nodes keep the logs and crash reports of ended containers."),
   "logs.keep-mib": integer(0, 1024 * 1024, 1024, "Disk space per node for the logs of ended containers."),
   "dns.stub-domains": stubDomains(
     "Domains whose names the cluster DNS forwards to their own servers. Does not apply to the domain of the cluster.",
@@ -149,7 +149,7 @@ export const CLUSTER_SETTINGS = {
     (text) => text === "" || (text.startsWith("https://") && URL.canParse(text)),
     'an HTTPS URL such as "https://acme-v02.api.letsencrypt.org/directory"',
     "",
-    "ACME directory of the issuer for Ingresses with the annotation kubernetes.io/tls-acme. Setting it accepts the issuer's terms.",
+    "URL of the ACME issuer of the certificates for host names. Setting it accepts the issuer's terms.",
   ),
   "ingress.acme-email": pattern(
     (text) => /^(?:[^\s@,?]+@[^\s@,?]+)?$/.test(text),
@@ -161,7 +161,7 @@ export const CLUSTER_SETTINGS = {
     (text) => text === "" || /^(?:\s*-----BEGIN CERTIFICATE-----[\w+/=\s]+-----END CERTIFICATE-----)+\s*$/.test(text),
     "PEM certificates",
     "",
-    "CAs of the ACME directory's URL, for private issuers.",
+    "Certificate authorities that the cluster trusts when it connects to a private issuer at ingress.acme-directory.",
   ),
   "ingress.acme-dns-names": names(
     isSharedName,
@@ -183,7 +183,7 @@ export const CLUSTER_SETTINGS = {
     "IP addresses or CIDRs",
     "Private networks that the notification channels of projects may reach. The cluster's own addresses stay closed.",
   ),
-  "audit.policy": yamlFile("An audit.k8s.io/v1 Policy that replaces the default: writes, and reads of Secrets."),
+  "audit.policy": yamlFile("An audit.k8s.io/v1 Policy. Without it, the audit log has writes, and reads of Secrets."),
   "history.keep-days": integer(1, 365, 7, "Days for which changes and events are kept in the history."),
   "history.changes-mib": integer(1, 4096, 256, "Disk space for the history of changes on each server, in MiB."),
   "history.events-mib": integer(1, 4096, 64, "Disk space for the history of events on each server, in MiB."),
@@ -193,8 +193,8 @@ export const CLUSTER_SETTINGS = {
   "backup.repository": BACKUP_REPOSITORY,
   "backup.schedule": BACKUP_SCHEDULE,
   "backup.keep-days": BACKUP_KEEP_DAYS,
-  "backup.verify-days": integer(0, 365, 7, "Days between the verifications of each project's backups. 0: none."),
-  "clones.max-per-project": integer(0, 100, 3, "Copies that a project may have at once, besides one verification."),
+  "backup.verify-days": integer(0, 365, 7, "Days between verifications of each project's backups. 0 means never."),
+  "clones.max-per-project": integer(0, 100, 3, "Clones that a project may have at once, besides one verification."),
   "backup.max-pause-seconds": seconds(3600, 30, "How long one backup may pause the pods that write its volumes.", 1),
 } as const satisfies Readonly<Record<string, Setting<unknown>>>;
 

@@ -15,7 +15,7 @@ export const VIRTUAL_IP_SETTING = pattern(
 export const ADDRESS_HOOK_SETTING = choice(
   ["off", "on"],
   "off",
-  `Whether the holder of network.virtual-ip runs the file ${ADDRESS_HOOK_FILE} of its data directory. Without an address, the nodes still elect a holder.`,
+  `Whether the node with network.virtual-ip runs the program ${ADDRESS_HOOK_FILE} of its data directory. If that setting is empty, one elected node runs it.`,
 );
 
 /** Whether the nodes elect a holder. */
