@@ -78,7 +78,10 @@ export const ULIMITS = annotation("ulimits.trireme.dev/", "Pod", "client", "list
 export const DEVICES = annotation("devices.trireme.dev/", "Pod", "client", "list");
 /** NAME is a container. Its TCP health checks pass if one of these ports is open, such as `80,9229`. */
 export const PROBE_PORTS = annotation("probe-ports.trireme.dev/", "Pod", "client", "list");
-/** NAME is a container. Exit code 0 does not restart it. With `complete` it then counts as ready, with `stop` not. */
+/**
+ * NAME is a container. Exit code 0 does not restart it. With `complete` it then counts as ready, with `stop` not. The
+ * pod stays in the phase Running, so that no controller replaces it.
+ */
 export const ON_SUCCESS = annotation("on-success.trireme.dev/", "Pod", "client", "text");
 /**
  * NAME is a container. With `stop`, the container is not restarted after the exit codes 1 to 127. If a signal or a
@@ -109,7 +112,10 @@ export const STABLE_REPLICA_SET = annotation("trireme.dev/stable-replica-set", "
 export const WRITERS = annotation("trireme.dev/writers", "workload", ["user", "client"], "text");
 /** `tri restart` of one of the listed services also restarts this service. */
 export const RESTARTS_WITH = annotation("trireme.dev/restarts-with", "workload", "client", "list");
-/** Marks a service that `tri stop` has stopped. The value is the number of replicas that the service had before. */
+/**
+ * Marks a service that `tri stop` has stopped. The value is the number of replicas that the service had before. A
+ * DaemonSet is stopped with a node selector of this name, which no node matches.
+ */
 export const STOPPED = annotation("trireme.dev/stopped", "workload", "client", "text");
 /** The compose keys that were edited in the web interface, such as `environment MODE,hosts`. `tri up` removes it. */
 export const EDITED = annotation("trireme.dev/edited", "workload", "client", "list");
@@ -117,7 +123,10 @@ export const EDITED = annotation("trireme.dev/edited", "workload", "client", "li
 export const JOB_DEFINITION = annotation("trireme.dev/definition", ["Job", "CronJob"], "client", "checksum");
 /** Marks the objects that `tri compose convert` prints. Objects of `tri apply` do not store it. */
 export const CONVERTED = annotation("trireme.dev/converted", "any kind", "client", "boolean");
-/** Marks an object of a [manifest](manifest-releases.md) with its service: a workload's name, or `KIND/NAME`. */
+/**
+ * Marks an object of a [manifest](manifest-releases.md) with its service: a workload's name, or `KIND/NAME`. A new pod
+ * with this key gets no traffic for 6 seconds while a pod of an earlier release serves.
+ */
 export const MANIFEST_SERVICE = annotation("trireme.dev/manifest", "any kind", ["apiserver", "controller"], "text");
 /** No release or rollback deletes the object, because it existed before the project took it over, or owns claims. */
 export const NEVER_PRUNED = annotation("trireme.dev/never-pruned", "any kind", "apiserver", "boolean");
@@ -135,7 +144,10 @@ export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", 
 export const PROVEN = annotation("trireme.dev/proven", "Pod", "controller", "boolean");
 /** Marks the replacement of a pod that has completed. Its containers count as completed, and do not start. */
 export const COMPLETED = annotation("trireme.dev/completed", "Pod", "controller", "boolean");
-/** When the pod's replacement was requested. The pod is deleted once all replicas serve without it. */
+/**
+ * When the pod's replacement was requested. The pod is deleted once all replicas serve without it. The request expires
+ * after five minutes.
+ */
 export const LEAVING = annotation("trireme.dev/leaving", "Pod", ["client", "controller"], "time");
 /** Marks a [single worker](releases.md#single-workers), which is replaced once it stops or its node is lost. */
 export const SINGLETON = annotation("trireme.dev/singleton", "Pod", "client", "boolean");
@@ -167,7 +179,10 @@ export const KEPT_PORT = annotation("kept-port.trireme.dev/", "Service", "contro
 export const POD_ADDRESSES = annotation("trireme.dev/pod-addresses", "Service", "client", "boolean");
 /** Additional DNS names within the namespace, such as `my_db,db.internal`. */
 export const DNS_ALIASES = annotation("trireme.dev/dns-aliases", "Service", "client", "list");
-/** The address on which the nodes publish the Service's ports: `0.0.0.0`, loopback, or one of its `externalIPs`. */
+/**
+ * The address on which the nodes publish the Service's ports: `0.0.0.0`, loopback, or one of its `externalIPs`. A node
+ * prefers its own pods, which then see the client's address.
+ */
 export const HOST_IP = annotation("trireme.dev/host-ip", "Service", "client", "text", { clone: "keeps if published" });
 /** The published TCP ports of the Service that the nodes also serve over [IPv6](networks.md#ipv6), as in `80,443`. */
 export const IPV6_PORTS = annotation("trireme.dev/ipv6-ports", "Service", ["user", "client"], "list", {
@@ -220,7 +235,10 @@ export const UNRESTRICTED = annotation("trireme.dev/unrestricted", "Ingress", "u
 export const OWN_HOSTS_ONLY = annotation("trireme.dev/own-hosts-only", "Ingress", "apiserver", "boolean");
 /** The Ingress was not for Trireme's proxy, so the API did not check whether other projects own its host names. */
 export const UNCHECKED_HOSTS = annotation("trireme.dev/unchecked-hosts", "Ingress", "apiserver", "boolean");
-/** Identifies the cluster's account at the certificate issuer. The ingress proxies answer challenges with it. */
+/**
+ * Identifies the cluster's account at the certificate issuer. The ingress proxies answer challenges with it. They
+ * respond to any HTTP-01 challenge with `TOKEN.THUMBPRINT` (RFC 8555, 8.1).
+ */
 export const ACME_THUMBPRINT = annotation("trireme.dev/acme-thumbprint", "Service", "controller", "text");
 /** The URL of the certificate's issuer. The cluster's own certificates overwrite no Secret that lacks this key. */
 export const ACME_ISSUED = annotation("trireme.dev/acme", "Secret", "controller", "text");
@@ -245,9 +263,15 @@ export const VOLUME_ANNOTATIONS = {
   /** Several pods may write the volume. A [move](storage.md#move-a-volume-to-another-class) can then share it. */
   shareable: annotation("trireme.dev/volume-shareable", PVC, "client", "boolean", COPIED),
 } as const;
-/** `pending` or `switching` while the first or a later import of files fills the volume, and then `complete`. */
+/**
+ * `pending` or `switching` while the first or a later import of files fills the volume, and then `complete`. `tri up`
+ * starts no pod on the volume before it is `complete`.
+ */
 export const IMPORT_STATE = annotation("trireme.dev/import", PVC, ["client", "controller"], "text");
-/** During a move from Docker: `copying` while Docker has the valid data, `unconfirmed` if either side may have it. */
+/**
+ * During a move from Docker: `copying` while Docker has the valid data, `unconfirmed` if either side may have it. With
+ * `copying`, the next `tri up` copies the data again. With `unconfirmed`, it stops.
+ */
 export const MOVE_STATE = annotation("trireme.dev/move", PVC, "client", "text");
 /** Identifies the content of the folder that `tri up` has copied into the volume, to detect later changes. */
 export const IMPORT_FINGERPRINT = annotation("trireme.dev/import-fingerprint", PVC, "client", "checksum");
@@ -412,7 +436,10 @@ export const RUNTIME_RELEASES = annotation("trireme.dev/runtime-releases", "Node
 export const HOST_SOCKETS = annotation("trireme.dev/host-sockets", "Node", "node", "JSON");
 /** The folder of the node that contains the volumes on its own disk. */
 export const LOCAL_PATH_ROOT = annotation("trireme.dev/local-path-root", "Node", "node", "text");
-/** The agent's version, its `nodes.fencing-seconds`, and the UIDs of the pods that it kills when it is cut off. */
+/**
+ * The agent's version, its `nodes.fencing-seconds`, and the UIDs of the pods that it kills when it is cut off. The
+ * version invalidates the list after a downgrade to an agent that does not maintain it.
+ */
 export const FENCED_PODS = annotation("trireme.dev/fenced-pods", "Node", "node", "text");
 /** Old folders of volumes that the node keeps, because their writes may exist nowhere else. Each is `VOLUME/ID`. */
 export const SET_ASIDE = annotation("trireme.dev/set-aside", "Node", "node", "list");
