@@ -133,7 +133,7 @@ function annotationsPage(source: string): string {
   const undescribed = OWN_KEYS.find(({ key }) => !items.some((item) => item[3] === key));
   if (undescribed) throw new Error(`${undescribed.key} needs a doc comment in ${TABLE_PATH}`);
   const describe = ({ field, key, kinds, writers, format, history, undo, clone }: OwnKey, comment: string): string => {
-    const rules = Object.entries({ history, undo, copy: clone }).flatMap(([by, rule]) => (rule ? `${by} ${rule}` : []));
+    const rules = Object.entries({ history, undo, clone }).flatMap(([by, rule]) => (rule ? `${by} ${rule}` : []));
     const facts = [`${field === "labels" ? "label of " : ""}${kinds.join(", ")}`, `by ${writers.join(", ")}`, format];
     const name = key.endsWith("/") ? `${key}NAME` : key;
     return prose(`\`${name}\` (${[...facts, ...rules].join("; ")}): ${comment.replaceAll(/^ \*/gm, "")}`, "- ");
@@ -153,7 +153,7 @@ function annotationsPage(source: string): string {
     ),
     [
       "Writers: `user` is a person or a manifest. `client` is `tri` or the web interface, also through a release. " +
-        "`node` is an agent. " +
+        "`node` is the agent of Trireme on a node, and `controller` and `apiserver` are programs on the servers. " +
         "Other writers are not rejected unless the entry says so, but a node can write only its keys of a volume.",
       'Formats: a boolean is `"true"` or `"false"`, and a time is in RFC 3339. A list has commas between its items.',
       "The [history](history.md) records a change of a key unless it `omits` the key. An undo reverts only " +

@@ -378,7 +378,7 @@ export const PRUNED = annotation("backup.trireme.dev/pruned", "ConfigMap", "apis
 /** On `trireme-settings`: why the last deletion of expired backups failed. */
 export const PRUNE_PROBLEM = annotation("backup.trireme.dev/prune-problem", "ConfigMap", "apiserver", "text");
 
-// Copies of projects
+// Clones
 
 /** Marks the Namespace and volumes of a [clone](clones.md), and names its ProjectClone object. It cannot be changed. */
 export const COPY_MARK = annotation("trireme.dev/copy", ["Namespace", PV], ["controller", "apiserver"], "JSON");
