@@ -33,7 +33,9 @@ export function jobFindings(context: Context, workload: Workload): Finding[] {
     return [{ ...base, type: "JobFailed", summary, reason: `${reason}${end}`, fix, ...ofNode, since }];
   }
   const delay = explainDelay(context, workload);
-  return delay ? [{ ...base, type: "JobLate", summary: `the scheduled service ${name} is late`, ...delay, ...ofNode }] : [];
+  return delay
+    ? [{ ...base, type: "JobLate", summary: `the scheduled service ${name} is late`, ...delay, ...ofNode }]
+    : [];
 }
 
 function explainFailure(cronJob: CronJob, failed: Job, pods: readonly Pod[]): Explanation {

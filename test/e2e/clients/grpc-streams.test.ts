@@ -2,6 +2,7 @@
  * Goal: the promises of manifest.proto that need a container runtime, controllers or several servers. Method: the
  * generated client with default options.
  */
+import { once } from "node:events";
 import type { Readable } from "node:stream";
 import { type ServiceError, credentials, status as Code } from "@grpc/grpc-js";
 import { CONFIGMAPS } from "@trireme/api";
@@ -31,6 +32,7 @@ import {
   settledStatus,
   triOk,
 } from "../cluster.ts";
+import { eventually } from "../process.ts";
 
 const NS = "grpc-streams";
 
@@ -66,7 +68,7 @@ const stdoutOf = (messages: readonly Message[]): string =>
 describe("streams into a pod", () => {
   const pod = { namespace: NS, pod: "echo" };
   beforeAll(async () => {
-    const command = ["sh", "-c", "echo started; read line; echo got $line"];
+    const command = ["sh", "-c", "echo started; while read line && [ $line != end ]; do echo got $line; done"];
     const containers = [{ name: "c", image: "trireme.local/hello:1", command, stdin: true }];
     const spec = { restartPolicy: "Never", containers };
     await applyText(JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "echo", namespace: NS }, spec }));
@@ -99,11 +101,25 @@ describe("streams into a pod", () => {
     const log = client.logs(LogsRequest.fromPartial({ ...pod, follow: true })).toArray();
     const call = client.attach();
     call.write({ message: { $case: "open", value: AttachOpen.fromPartial({ ...pod, stdin: true }) } });
-    call.write({ message: { $case: "stdin", value: Buffer.from("this\n") } });
-    const [first, ...rest] = await messagesOf(call);
+    const type = (line: string) => call.write({ message: { $case: "stdin", value: Buffer.from(`${line}\n`) } });
+    const messages: Message[] = [];
+    const ended = once(
+      call.on("data", ({ message }) => messages.push(message)),
+      "end",
+    );
+    // containerd forwards input before it subscribes to the output, so the first reply may be only in the log.
+    await eventually("the output is attached", async () => {
+      type("first");
+      expect(messages.length).toBeGreaterThan(1);
+    });
+    type("last");
+    type("end");
+    await ended;
+    const [first, ...rest] = messages;
     expect(first!.$case).toBe("opened");
-    expect(stdoutOf(rest)).toBe("got this\n");
-    expect((await log).map(({ data }: LogsResponse) => data.toString()).join("")).toBe("started\ngot this\n");
+    expect(stdoutOf(rest)).toMatch(/^(?:got first\n)+got last\n$/);
+    const logged = (await log).map(({ data }: LogsResponse) => data.toString()).join("");
+    expect(logged).toMatch(/^started\n(?:got first\n)+got last\n$/);
   });
 });
 

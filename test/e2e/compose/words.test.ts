@@ -131,7 +131,16 @@ describe.concurrent("a compose project", { timeout: 600_000 }, () => {
     const scaled = await lastCommand();
     await type("tri scale web=3");
     expect(await type(`tri undo ${scaled} --yes`, 1)).toContain("web has changed since, in replicas");
-    for (const line of ["ps -a", "top", "why", "why volume/data", "events", "history", "rollback --history", "volume ls"])
+    for (const line of [
+      "ps -a",
+      "top",
+      "why",
+      "why volume/data",
+      "events",
+      "history",
+      "rollback --history",
+      "volume ls",
+    ])
       await type(`tri ${line} -p words-file`);
     for (const line of [
       "restart migrate",

@@ -39,7 +39,10 @@ export function nameInFile(object: KubeObject): string {
 }
 
 /** Like {@link nameInFile}, for an object that may no longer exist. `service` is its service, if that is known. */
-export function subjectInFile({ kind = "", name = "" }: Event["involvedObject"], service?: string): string {
+export function subjectInFile(
+  { kind = "", name = "" }: Pick<Event["involvedObject"], "kind" | "name">,
+  service?: string,
+): string {
   if (/^(?:Deployment|\w+Set|(?:Cron)?Job)$/.test(kind)) return service ?? name;
   if (kind === "HealthReport") return `project ${name}`;
   // The other parts of a service have its name.

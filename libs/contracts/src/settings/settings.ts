@@ -131,7 +131,7 @@ export const CLUSTER_SETTINGS = {
   "nodes.fencing-seconds": seconds(
     FENCING_SECONDS.max,
     FENCING_SECONDS.default,
-    "How long a node that cannot reach the servers waits before it kills its pods with trireme.dev/fencing: true.",
+    "How long a node that cannot reach the servers waits before it kills the pods that request fencing.",
     FENCING_SECONDS.min,
   ),
   "volumes.keep-deleted-seconds": seconds(

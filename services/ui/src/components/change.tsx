@@ -198,7 +198,12 @@ function UndoDialog({ id, change, onClose }: { id: string; change: Change; onClo
         <p>This makes {counted(plan.steps.length, "write")} with your permissions.</p>
       )}
       {plan?.steps.map((step) => (
-        <Step key={step.object.uid + step.verb} step={step} subject={subjectOf(step, projects)} open={plan.steps.length === 1} />
+        <Step
+          key={step.object.uid + step.verb}
+          step={step}
+          subject={subjectOf(step, projects)}
+          open={plan.steps.length === 1}
+        />
       ))}
     </Confirm>
   );

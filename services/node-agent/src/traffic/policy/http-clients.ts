@@ -47,7 +47,9 @@ export function httpClients(state: PolicyState, peers: Peers): string[] {
   if (httpPorts.length === 0) return [];
   const judge = new Judge(state, peers);
   // The entry of a deleted pod would admit the next pod with its address, which may start before the next update.
-  const running = [...local].filter(([address, { metadata }]) => state.peers.get(address)?.metadata.uid === metadata.uid);
+  const running = [...local].filter(
+    ([address, { metadata }]) => state.peers.get(address)?.metadata.uid === metadata.uid,
+  );
   const clients = [...Map.groupBy(running, ([, pod]) => groupOf(pod)).values()].map((own) =>
     judge.partyOf(own, "egress"),
   );
