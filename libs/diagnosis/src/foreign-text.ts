@@ -70,6 +70,7 @@ export function failedVolume(message = ""): string | undefined {
 
 /** Words the message of an event for the user of a compose file. */
 export function messageInFile({ message = "", reason }: Pick<Event, "message" | "reason">): string {
+  if (reason === "Completed") return "The run has completed";
   if (reason === "BackoffLimitExceeded") return "The run has failed";
   if (reason === "DeadlineExceeded") return "The run was stopped";
   if (reason === "FailedScheduling") return schedulingCause(message);

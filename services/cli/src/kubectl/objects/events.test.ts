@@ -18,7 +18,7 @@ const WORKLOADS = [
 
 it.each([
   ["blog ReplicaSet web-6d5f7c9b8 FailedCreate", "no quota", ["web: no quota"]],
-  ["blog Job report-now-x2x7q Completed", "done", ["report: done"]],
+  ["blog Job report-now-x2x7q Completed", "done", ["report: The run has completed"]],
   ["blog Job report-29000000 BackoffLimitExceeded", "Job has reached the limit", ["report: The run has failed"]],
   ["blog StatefulSet removed NewPrimary", "done", ["removed: done"]],
   ["blog Pod web-6d5f7c9b8-x2x7q Unhealthy", "Startup probe failed: 1", ["pod web-6d5f7c9b8-x2x7q: Check failed: 1"]],
