@@ -204,6 +204,11 @@ function metricsPage(files: readonly RepoFile[]): string {
       "`*` stands for a group of metrics. The list omits the metrics of Node.js, and some whose names are computed, such as most `kube_*` metrics of workloads. " +
         "An endpoint returns all of its metrics, with types and labels.",
     ),
+    prose(
+      "The **bus** is NATS, over which the parts of Trireme notify each other. The **relay** is the one server that " +
+        "publishes each change of an object on the bus, as an event. These are not the events of `tri events`. " +
+        "[The internals](internals/README.md#words) explain further words.",
+    ),
     ...[...groups].flatMap(([prefix, names]) => [
       `## ${prefix}`,
       names.map((name) => prose([`\`${name}\``, helps.get(name)].filter(Boolean).join(": "), "- ")).join("\n"),
