@@ -14,7 +14,7 @@ import {
   request,
 } from "node:http";
 import { type ServerHttp2Stream, connect as connectHttp2, createServer as createHttp2Server } from "node:http2";
-import { type AddressInfo, type Server, connect, createServer as createTcpServer } from "node:net";
+import { type AddressInfo, type Server, type Socket, connect, createServer as createTcpServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -65,6 +65,8 @@ const ANNOTATIONS: Readonly<Record<string, object>> = {
 
 async function listen(server: Server): Promise<Target> {
   servers.push(server);
+  // haproxy may reset its connection to a pod when a client leaves, and when it stops.
+  server.on("connection", (socket: Socket) => socket.on("error", () => undefined));
   await once(server.listen(0, "127.0.0.1"), "listening");
   return { ip: "127.0.0.1" as Ipv4, port: (server.address() as AddressInfo).port as Port };
 }
