@@ -205,9 +205,9 @@ function metricsPage(files: readonly RepoFile[]): string {
         "An endpoint returns all of its metrics, with types and labels.",
     ),
     prose(
-      "The **bus** is NATS, over which the parts of Trireme notify each other. The **relay** is the one server that " +
+      "The bus is NATS, over which the parts of Trireme notify each other. The relay is the one server that " +
         "publishes each change of an object on the bus, as an event. These are not the events of `tri events`. " +
-        "[The internals](internals/README.md#words) explain further words.",
+        "The [internals](internals/README.md#words) explain further words.",
     ),
     ...[...groups].flatMap(([prefix, names]) => [
       `## ${prefix}`,

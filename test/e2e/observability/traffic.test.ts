@@ -148,12 +148,15 @@ it("rolls back a release that fails one path, names the path, and logs its reque
   onTestFinished(() => leaveNamespace(name));
   await releaseShop(name, "200 OK");
   await eventually("the shop serves", async () => expect(await order()).toBe(200));
-  /** Sends about 20 requests per second, of which a fifth are orders. Returns the status of the order. */
+  /**
+   * Sends up to 7.5 requests per second, of which a third are orders. Returns the status of the order. From about 10 per
+   * second on, the errors could count as an overload, since the shop has hardly shown what it can serve.
+   */
   const browse = async (): Promise<number | undefined> => {
-    await Promise.all([...Array.from({ length: 4 }, () => visit("/")), sleep(250)]);
+    await Promise.all([visit("/"), visit("/"), sleep(400)]);
     return order();
   };
-  for (let n = 0; n < 100; n++) await browse();
+  for (let n = 0; n < 65; n++) await browse();
   await releaseShop(name, "500 Error");
   await eventually("orders fail", async () => expect(await order()).toBe(500));
   await expect.poll(browse, { interval: 1, timeout: 90_000 }).toBe(200);
