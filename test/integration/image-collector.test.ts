@@ -18,12 +18,13 @@ describe("image garbage collection", () => {
   let cri: ReturnType<typeof createCri>;
   const clock = new ManualClock(0);
 
-  /** Loads an image from an archive. */
+  const names = async (): Promise<string[]> => (await cri.listImages()).flatMap(({ repoTags }) => repoTags).toSorted();
+  /** Loads an image from an archive. CRI lists it only after it has processed the event of the import. */
   const load = async (name: string): Promise<void> => {
     writeFileSync(`${host.dir}/small.tar`, await smallImage(name));
     host.ctr("images", "import", `${host.dir}/small.tar`);
+    await expect.poll(names).toContain(name);
   };
-  const names = async (): Promise<string[]> => (await cri.listImages()).flatMap(({ repoTags }) => repoTags).toSorted();
 
   beforeAll(async () => {
     host = await createNodeHost(203);
@@ -101,7 +102,6 @@ describe("image garbage collection", () => {
 
     // A replaced image has no name. It goes although the disk has room, once a second check finds it so.
     await load("local.test/replaced:1");
-    await expect.poll(names).toContain("local.test/replaced:1");
     const { id: replaced } = (await cri.imageStatus("local.test/replaced:1"))!;
     host.ctr("images", "rm", "local.test/replaced:1");
     await expect.poll(async () => (await cri.imageStatus(replaced))?.repoTags).toEqual([]);

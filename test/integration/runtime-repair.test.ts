@@ -29,6 +29,8 @@ afterAll(() => {
 async function load(name: string): Promise<void> {
   writeFileSync(`${host.dir}/small.tar`, await smallImage(name));
   host.ctr("images", "import", `${host.dir}/small.tar`);
+  // CRI has the image only after it has processed the event of the import.
+  await expect.poll(() => cri.imageStatus(name)).toBeDefined();
 }
 
 /** Returns the unpacked copies of the one file of each small image. */
