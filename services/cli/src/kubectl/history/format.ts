@@ -10,7 +10,7 @@ import {
 } from "@trireme/history";
 import { type Paint, plainLine, printable } from "../../shared/colour.ts";
 import { differenceLines } from "../manifests/diff.ts";
-import type { StepGroup } from "./project-steps.ts";
+import { type StepGroup, outcomeOf } from "./project-steps.ts";
 
 export interface DiffStyle {
   readonly paint: Paint;
@@ -90,9 +90,7 @@ function describeSubject({ change, command }: Subject, isInProject: boolean, now
 
 /** Formats what a command has changed in a project. */
 export function formatCommand(plan: Subject, groups: readonly StepGroup[], now: number, style: DiffStyle): string {
-  const sections = groups.map(({ action, details, subject }) =>
-    formatGroup(`${subject}: ${action.recorded}`, details, style),
-  );
+  const sections = groups.map((group) => formatGroup(`${group.subject}: ${outcomeOf(group)}`, group.details, style));
   return `${printable(describeSubject(plan, true, now))}\n\n${sections.join("")}`;
 }
 

@@ -17,9 +17,9 @@ export interface StepGroup {
 
 /** The first action that one of its steps has describes a group. */
 const ACTIONS = [
-  { verb: "create", recorded: "new", planned: "restore", done: "restored" },
-  { verb: "delete", recorded: "removed", planned: "remove", done: "removed" },
-  { verb: "update", recorded: "changed", planned: "revert", done: "reverted" },
+  { verb: "create", planned: "restore", done: "restored" },
+  { verb: "delete", planned: "remove", done: "removed" },
+  { verb: "update", planned: "revert", done: "reverted" },
 ] as const;
 
 function objectOf({ current, desired, object: { kind, name } }: Step): KubeObject {
@@ -39,6 +39,15 @@ function subjectOf(step: Step): string {
 function detailsOf({ current: before, desired: after }: Step): string[] {
   if (before === undefined || after === undefined || podTemplateOf(after) === undefined) return [];
   return summarize([{ object: after, result: "configured", before, after }]).map(({ text }) => text);
+}
+
+/** Words what a command did to a group. A service is new or removed only with its workload, not with a port or host. */
+export function outcomeOf({ steps, subject }: StepGroup): "changed" | "new" | "removed" {
+  const isPart = (object: KubeObject): boolean =>
+    object.metadata.labels?.[NAME_LABEL] === subject && podTemplateOf(object) === undefined;
+  const verbs = new Set(steps.filter((step) => !isPart(objectOf(step))).map(({ verb }) => verb));
+  if (verbs.has("create") === verbs.has("delete")) return "changed";
+  return verbs.has("create") ? "new" : "removed";
 }
 
 /** Groups the steps of a command or an undo. Returns undefined unless they change a project. */
