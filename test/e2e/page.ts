@@ -119,9 +119,16 @@ async function applyDiff(shell: Shell, diff: string): Promise<void> {
   await outputOf(shell, "cat >compose.yaml", parts.join(without(/^-.*\n/gm)));
 }
 
-/** Ignores the widths of columns, and the words with a digit: names of pods, IDs, times. `...` stands for any lines. */
+/**
+ * Ignores the widths of columns, the last wait of visitors, and the words with a digit: names of pods, IDs, times. `...`
+ * stands for any lines.
+ */
 function missingLines(excerpt: string, output: string): string[] {
-  const stable = (line: string): string => line.replaceAll(/\S*\d\S*/g, "0").replaceAll(/\s+/g, "");
+  const stable = (line: string): string =>
+    line
+      .replace(/, last time .*/, "")
+      .replaceAll(/\S*\d\S*/g, "0")
+      .replaceAll(/\s+/g, "");
   const printed = new Set(["", "...", ...output.split("\n").map(stable)]);
   return excerpt.split("\n").filter((line) => !printed.has(stable(line)));
 }
