@@ -1,4 +1,4 @@
-import { CONFIGMAPS, type ConfigMap, NODES, type Node, type Pod, isNodeReady } from "@trireme/api";
+import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
 import { drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
@@ -44,14 +44,15 @@ export async function removeServer(
     const record = await ignoreNotFound(
       access.client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(hostRecordName(name)),
     );
-    if (member === undefined && record?.data?.["role"] !== "server") {
+    const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
+    const isServer = member !== undefined || record?.data?.["role"] === "server";
+    if (!isServer && ((node ?? record) !== undefined || !(await hasPods(access, name)))) {
       throw new TriremeError(
         "NotFound",
         `the cluster has no server "${name}"; it has ${list.map((it) => it.name).join(", ")}`,
       );
     }
     const wasReady = await isServing(access.client, record?.data?.["address"]);
-    const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
     const kept = await drainAndRemove(access, name, force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
@@ -92,7 +93,7 @@ export async function removeNode(access: Access, name: string, force: boolean, p
   const record = await ignoreNotFound(
     access.client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).get(hostRecordName(name)),
   );
-  if (node === undefined && record === undefined)
+  if (node === undefined && record === undefined && !(await hasPods(access, name)))
     throw new TriremeError("NotFound", `the cluster has no node "${name}"`);
   if (record?.data?.["role"] === "server") {
     throw new TriremeError(
@@ -100,7 +101,13 @@ export async function removeNode(access: Access, name: string, force: boolean, p
       `"${name}" is a server: remove it with ./tri server remove ${name}, or only move its pods with ./tri node drain ${name}`,
     );
   }
-  return drainAndRemove(access, name, force, progress);
+  return drainAndRemove(access, name, force || node === undefined, progress);
+}
+
+/** A removal is not finished while the machine has pods, so a repeated command reports them again. */
+async function hasPods({ client }: Access, name: string): Promise<boolean> {
+  const { items } = await client.resource<Pod>(PODS).list({ fieldSelector: `spec.nodeName=${name}` });
+  return items.length > 0;
 }
 
 async function drainAndRemove(access: Access, name: string, force: boolean, progress: Progress): Promise<Pod[]> {
