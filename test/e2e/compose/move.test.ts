@@ -195,6 +195,7 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     expect(await old(RESTART_POLICY)).toBe("always\n");
     await old(append("docker compose", "second"));
     await laptop(`tri apply $INTO --yes; ${append("tri", "new")}`);
+    expect(await laptop(": >data/edit; ! tri apply 2>&1; rm data/edit")).toContain("./data has changed since it was");
     await expect(laptop("tri volume export --all --yes")).rejects.toThrow("--replace");
     expect(await laptop(read("tri"))).toBe(everywhere("first", "second", "new"));
     expect(await old("cat data/rows; : >data/stale")).toBe("first\nsecond\n");

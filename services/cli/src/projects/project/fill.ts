@@ -218,7 +218,7 @@ function isInterrupted({ annotations }: Target): boolean {
   return annotations[MOVE_STATE] === "copying" || ["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "");
 }
 
-function folderOf({ volume }: Target): string | undefined {
+function folderOf({ volume }: Pick<Target, "volume">): string | undefined {
   return volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
 }
 
@@ -344,6 +344,25 @@ export async function fillVolumes(
     if (stale.length > 0)
       progress.note(`running pods may keep the old file until \`tri restart ${stale.map(serviceOf).join(" ")}\``);
   });
+}
+
+/**
+ * Records the folders that a move has copied, so that the next apply notices an edit. That is not possible in its plan,
+ * since Docker's containers then still write to them.
+ */
+export async function recordMovedFolders(
+  fills: readonly Fill[],
+  { folders, volumes }: Conversion,
+  progress: Progress,
+): Promise<void> {
+  const files = confinedFiles(folders);
+  for (const { claim, source } of fills) {
+    const volume = volumes.find((one) => one.claim === claim.name);
+    const folder = source?.docker && !volume?.keepsFiles && folderOf({ volume });
+    if (!folder) continue;
+    const digest = await compareWithCopy({ claim, folder, copied: undefined, files }, { isApply: true, progress });
+    if (digest !== undefined) await annotate(claim, { [IMPORT_FINGERPRINT]: digest });
+  }
 }
 
 export function desiredObjects(changes: readonly Change[]): KubeObject[] {

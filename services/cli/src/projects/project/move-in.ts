@@ -6,7 +6,7 @@ import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
 import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
-import { announceOnInterrupt } from "../../shared/interrupt.ts";
+import { announceOnInterrupt, interruptible } from "../../shared/interrupt.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
 import { checkMountedFolders, namesLostOnCluster } from "../move/host-names.ts";
 import { closingPorts } from "../move/local-cluster.ts";
@@ -26,7 +26,7 @@ import { checkStopped } from "../volumes/endpoints.ts";
 import { podSpecOf } from "../volumes/mounts.ts";
 import { markMove } from "../volumes/transfer.ts";
 import { planCopiesAhead } from "./copy-ahead.ts";
-import { type Fill, fillVolumes } from "./fill.ts";
+import { type Fill, fillVolumes, recordMovedFolders } from "./fill.ts";
 import { removeServices } from "./remove.ts";
 
 interface Move extends Pick<Cutover, "checkLock" | "release"> {
@@ -116,6 +116,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const returning = printable(namesOf(old.filter(returnsAtBoot)).join(" "));
   if (returning !== "")
     progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);
+  await interruptible("the move is complete", () => recordMovedFolders(fills, plan.conversion!, progress));
 }
 
 /** Returns the containers of a project. Throws if none runs: another command may have moved it, and has newer data. */

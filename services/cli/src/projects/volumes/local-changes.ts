@@ -26,7 +26,7 @@ interface Options {
 interface Copy {
   readonly claim: Pick<ClaimRef, "name" | "namespace">;
   readonly folder: string;
-  /** The checksum that the claim records. A move, and the import of another source, leave none. */
+  /** The checksum that the claim records. A move of 0.5.0, and the import of another source, leave none. */
   readonly copied: string | undefined;
   readonly files: ProjectFiles;
 }
