@@ -56,7 +56,9 @@ const keyOfName = ({ kind, metadata }: KubeObject): string => `${metadata.name} 
 
 function nameOf({ object }: Workload): string {
   const owner = object.kind === "Pod" ? ownerOf(object) : undefined;
-  return applicationNameOf(object.metadata) ?? owner?.name ?? object.metadata.name;
+  // Unlike the name of an object, that in a reference can hold any text.
+  const [ownerName] = /^[a-z\d.-]{1,253}$/.exec(owner?.name ?? "") ?? [];
+  return applicationNameOf(object.metadata) ?? ownerName ?? object.metadata.name;
 }
 
 /** Returns the controller of an object. The Deployment of a pod follows from its ReplicaSet's name. */

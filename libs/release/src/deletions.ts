@@ -76,10 +76,10 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
   // If a service changes its kind, the old and new workloads may overlap only with the order `start-first`.
   // A Job has never run beside its successor.
   if (leaving.metadata.name === arriving.metadata.name) return leaving.kind === "Job" || !startsFirst(arriving);
-  if (all.some((one) => podSpecOf(one) && one.metadata.name === leaving.metadata.name)) return false;
   // A renamed database must stop before its successor opens the same volume.
   const stores = new Set(writtenBy(next));
-  return writtenBy(old).some((store) => stores.has(store));
+  if (!writtenBy(old).some((store) => stores.has(store))) return false;
+  return !all.some((one) => one.metadata.name === leaving.metadata.name && podSpecOf(one));
 }
 
 /** Whether the object claims a port of the nodes or a host name. */

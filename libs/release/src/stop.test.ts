@@ -42,6 +42,18 @@ it("stops a service once its dependents have ended, and the current run of a sch
   );
 });
 
+it("stops a cycle at once, after the services that depend on it", () => {
+  const all = [workload("a", { needs: "b" }), workload("b", { needs: "a" }), workload("web", { needs: "a" })];
+  expect(stopOrder(all)).toEqual([[all[2]], [all[0], all[1]]]);
+});
+
+it("orders the longest chain that a tenant's quota allows, without stalling the controllers", () => {
+  const chain = Array.from({ length: 900 }, (_, i) => {
+    return workload(`s${i}`, { needs: Array.from({ length: 256 }, (__, k) => `s${i + k + 1}`).join() });
+  });
+  expect(stopOrder(chain).map((group) => chain.indexOf(group[0]!))).toEqual([...chain.keys()]);
+});
+
 it("names the pods that do not end", async () => {
   const { client } = recorder([{ metadata: { name: "web-1", ownerReferences: [{ controller: true }] } } as Pod]);
   await expect(stopWorkloads(client, [workload("web")], options)).rejects.toThrow("web-1 still running");

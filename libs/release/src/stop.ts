@@ -53,39 +53,53 @@ export function delaysStop(pod: Pod): boolean {
 
 const keyOf = ({ object: { kind, metadata } }: Held): string => `${metadata.namespace}/${kind}/${metadata.name}`;
 
-function dependsOn({ object }: Held, other: Held): boolean {
+/** Returns those of `all` that a workload depends on. */
+function dependenciesAmong<T extends Held>({ object }: Held, all: readonly T[]): T[] {
   const text = podTemplateOf(object)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
-  const { name, namespace } = other.object.metadata;
-  return namespace === object.metadata.namespace && (parseDependencies(text) ?? []).some((it) => it.service === name);
+  const names = new Set((parseDependencies(text) ?? []).map(({ service }) => service));
+  return all.filter(({ object: { metadata } }) => {
+    return metadata.namespace === object.metadata.namespace && names.has(metadata.name);
+  });
 }
 
 /** Groups workloads so that each stops before its dependencies. */
 export function stopOrder<T extends Held>(targets: readonly T[]): T[][] {
-  if (targets.length === 0) return [];
-  const unused = targets.filter((one) => !targets.some((other) => dependsOn(other, one)));
-  // Manifests can form a cycle.
-  if (unused.length === 0) return [[...targets]];
-  return [unused, ...stopOrder(targets.filter((one) => !unused.includes(one)))];
+  const dependencies = new Map(targets.map((one) => [one, dependenciesAmong(one, targets)]));
+  const dependents = new Map(targets.map((one) => [one, new Set<T>()]));
+  for (const [one, needed] of dependencies) for (const other of needed) dependents.get(other)!.add(one);
+  const groups: T[][] = [];
+  while (dependents.size > 0) {
+    const left = [...dependents.keys()];
+    const unused = left.filter((one) => dependents.get(one)!.size === 0);
+    // Manifests can form a cycle.
+    const group = unused.length > 0 ? unused : left;
+    for (const one of group) {
+      dependents.delete(one);
+      for (const other of dependencies.get(one)!) dependents.get(other)?.delete(one);
+    }
+    groups.push(group);
+  }
+  return groups;
 }
 
 /** Adds the workloads that the targets depend on, directly or not. */
 export function withDependencies<T extends Held>(targets: readonly T[], all: readonly T[]): T[] {
   const found = new Map(targets.map((one) => [keyOf(one), one]));
-  for (const one of found.values()) {
-    for (const other of all) if (dependsOn(one, other)) found.set(keyOf(other), other);
-  }
+  for (const one of found.values()) for (const other of dependenciesAmong(one, all)) found.set(keyOf(other), other);
   return [...found.values()];
 }
 
 /** Adds the workloads that depend on the targets with `restart: true`. Dependencies come first. */
 export function withRestartedDependents<T extends Held>(targets: readonly T[], all: readonly T[]): T[] {
+  const edges = all.flatMap((dependent) => {
+    const names = new Set(dependent.object.metadata.annotations?.[RESTARTS_WITH]?.split(","));
+    const causes = dependenciesAmong(dependent, [...targets, ...all]);
+    return causes.filter(({ object }) => names.has(object.metadata.name)).map((cause) => ({ cause, dependent }));
+  });
+  const byCause = Map.groupBy(edges, ({ cause }) => keyOf(cause));
   const found = new Map(targets.map((one) => [keyOf(one), one]));
-  for (const one of found.values()) {
-    for (const other of all.filter((it) => dependsOn(it, one))) {
-      const { annotations } = other.object.metadata;
-      if (annotations?.[RESTARTS_WITH]?.split(",").includes(one.object.metadata.name)) found.set(keyOf(other), other);
-    }
-  }
+  for (const key of found.keys())
+    for (const { dependent } of byCause.get(key) ?? []) found.set(keyOf(dependent), dependent);
   return stopOrder([...found.values()])
     .toReversed()
     .flat();

@@ -1,3 +1,4 @@
+import type { KubeObject } from "@trireme/api";
 import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { converted, fileOf, objectOf, running } from "../testing/projects.ts";
@@ -52,6 +53,21 @@ it.each([
   const members = running(fileOf(`old: {image: a, ${old}}`)).members.map(asMember);
   const problem = undeclaredConflict(members, converted(fileOf(`web: {image: a, ${next}}`)));
   expect(problem?.message).toBe(shared && `web would share ${shared} with old, which is not in this file`);
+});
+
+it("compares the most routes that a tenant can have, without stalling the controllers", () => {
+  const routed = (service: string): KubeObject[] => {
+    const { objects } = converted(fileOf(`${service}: {image: a, x-trireme: {host: a.example, port: 80}}`));
+    const paths = Array.from({ length: 1000 }, (_, i) => ({ path: `/${service}/${i}` }));
+    return Array(100).fill({
+      ...objects.find(({ kind }) => kind === "Ingress"),
+      spec: { rules: [{ http: { paths } }] },
+    });
+  };
+  const members = [...running(fileOf("old: {image: a}")).members, ...routed("old")].map(asMember);
+  expect(
+    undeclaredConflict(members, { ...converted(fileOf("web: {image: a}")), objects: routed("web") }),
+  ).toBeUndefined();
 });
 
 const origin = (folder: string, names: string[], machine = "a") => ({ folder, machine, names });

@@ -44,28 +44,41 @@ function isDeclaredVolume(claim: Member, { declared, objects }: Files): boolean 
 /** Returns a problem if a new service would share a host, or the volume of a single writer, with an undeclared one. */
 export function undeclaredConflict(members: readonly Member[], conversion: Files): ProjectProblem | undefined {
   const services = undeclaredServices(members, conversion);
-  for (const { object: old } of members.filter(({ object }) => services.includes(ownerOf(object) ?? ""))) {
-    for (const next of conversion.objects.filter((one) => ownerOf(one) !== undefined)) {
-      const exclusive = [old, next].flatMap(exclusiveVolumes);
-      const shared = claimedBy(old, exclusive).find((one) => claimedBy(next, exclusive).includes(one));
-      if (shared === undefined) continue;
+  const owned = conversion.objects.filter((one) => ownerOf(one) !== undefined);
+  const wanted = Map.groupBy(owned.flatMap(usesOf), ({ subject }) => subject);
+  for (const { object } of members.filter((one) => services.includes(ownerOf(one.object) ?? ""))) {
+    for (const old of usesOf(object)) {
+      const next = wanted.get(old.subject)?.find(({ isExclusive }) => isExclusive || old.isExclusive);
+      if (next === undefined) continue;
       return {
         id: "conflict",
-        message: `${ownerOf(next)} would share ${shared} with ${ownerOf(old)}, which is not in this file`,
-        fix: `if it replaces ${ownerOf(old)}, add --remove-orphans; if this is another project, name it with -p`,
+        message: `${next.service} would share ${old.subject} with ${old.service}, which is not in this file`,
+        fix: `if it replaces ${old.service}, add --remove-orphans; if this is another project, name it with -p`,
       };
     }
   }
   return undefined;
 }
 
-function claimedBy(object: KubeObject, exclusive: readonly string[]): string[] {
+/** A service's use of a route or a volume. Two uses of one subject conflict if either is exclusive. */
+interface Use {
+  readonly service: string | undefined;
+  readonly subject: string;
+  readonly isExclusive: boolean;
+}
+
+function usesOf(object: KubeObject): Use[] {
+  const service = ownerOf(object);
   if (object.kind === "Ingress") {
     const { rules = [] } = (object as Ingress).spec ?? {};
-    return rules.flatMap(({ host = "", http }) => (http?.paths ?? []).map(({ path }) => `the route ${host}${path}`));
+    const routes = rules.flatMap(({ host = "", http }) => (http?.paths ?? []).map(({ path }) => `${host}${path}`));
+    return routes.map((route) => ({ service, subject: `the route ${route}`, isExclusive: true }));
   }
   const pod = object.kind === "Job" ? undefined : podSpecOf(object);
-  return (pod ? writtenBy(pod) : []).flatMap((name) => (exclusive.includes(name) ? `the volume ${name}` : []));
+  const exclusive = new Set(exclusiveVolumes(object));
+  return (pod ? writtenBy(pod) : []).map((name) => {
+    return { service, subject: `the volume ${name}`, isExclusive: exclusive.has(name) };
+  });
 }
 
 export const undeclaredNote = (service: string): string =>

@@ -172,3 +172,12 @@ it.each<[field: string, limit: number, resource: unknown, spec: (count: number) 
   expect(problems(resource, spec(limit))).toEqual([]);
   expect(problems(resource, spec(limit + 1))).toEqual([expect.stringContaining(`${field}: `)]);
 });
+
+it("limits the selector of a Service to 64 labels", () => {
+  const spec = (length: number) => ({
+    ports: [{ port: 80 }],
+    selector: Object.fromEntries(Array.from({ length }, (_, i) => [`label${i}`, "a"])),
+  });
+  expect(problems(SERVICES, spec(64))).toEqual([]);
+  expect(problems(SERVICES, spec(65))).toEqual([expect.stringContaining("spec.selector: ")]);
+});

@@ -17,6 +17,8 @@ const AFFINITY_SECONDS_MAX = 86_400;
 const SERVICE_PORTS_MAX = 500;
 /** Maximum number of (source range, port) pairs, since every node installs a rule for each pair. */
 const SOURCE_RULES_MAX = 5000;
+/** Maximum number of labels in a selector, since controllers compare it with each pod and workload of the namespace. */
+const SELECTOR_LABELS_MAX = 64;
 
 /** Validates a Service. The allocator checks whether addresses and ports are free. */
 export function validateService({ spec, status }: Service, problems: Problems): void {
@@ -25,6 +27,8 @@ export function validateService({ spec, status }: Service, problems: Problems): 
   if (ports.length === 0 && !headless && spec.type !== "ExternalName") problems.required("spec.ports");
   validatePorts(spec, problems);
   validateLabels(spec.selector, "spec.selector", problems);
+  const labels = Object.keys(spec.selector ?? {}).length;
+  if (labels > SELECTOR_LABELS_MAX) problems.tooMany("spec.selector", labels, SELECTOR_LABELS_MAX);
   if (spec.type === "ExternalName") {
     if (!spec.externalName) problems.required("spec.externalName");
     else
