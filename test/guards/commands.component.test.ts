@@ -4,6 +4,7 @@ import { join } from "node:path";
 import {
   CONFIGMAPS,
   DEPLOYMENTS,
+  HOSTNAME_LABEL,
   type KubeObject,
   NAMESPACES,
   NETWORKPOLICIES,
@@ -300,6 +301,23 @@ it("node remove does not remove a server", async () => {
   const record = { metadata: { name: "trireme-host-s2" }, data: { role: "server" } };
   await client.resource<KubeObject>(CONFIGMAPS, "kube-system").create(record);
   await expect(run("tri node remove s2 --force")).rejects.toThrow("is a server");
+});
+
+it("node remove gives up a volume only with the advised option", async () => {
+  const nodes = client.resource<KubeObject>(NODES);
+  await client.resource(NAMESPACES).create({ metadata: { name: project } });
+  await nodes.create({ metadata: { name: "old" } });
+  const matchExpressions = [{ key: HOSTNAME_LABEL, operator: "In", values: ["old"] }];
+  await volumes.create({
+    metadata: { name: "disk", labels: { [HOSTNAME_LABEL]: "old" } },
+    spec: { ...HOST_VOLUME, nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } },
+  });
+  await claims().create({ metadata: { name: "data" }, spec: { ...SPEC, storageClassName: "", volumeName: "disk" } });
+  await expect.poll(async () => (await volumes.get("disk")).status?.phase).toBe("Bound");
+  const flag = await advice(run("tri node remove old"), /(?<=has the data of: \S+\/data[^]*)--force/);
+  await nodes.get("old");
+  await run(`tri node remove old ${flag}`);
+  await expect(nodes.get("old")).rejects.toThrow("not found");
 });
 
 it("node remove keeps a pod that may still write its volume", async () => {

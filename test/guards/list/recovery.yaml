@@ -92,8 +92,11 @@
   test: test/guards/commands.component.test.ts
   guards:
     - it: node remove does not remove a server
-      code: '["role"] === "server"'
-      without: '["role"] === ""'
+      code: 'if (record?.data?.["role"] === "server")'
+      without: "if (false)"
+    - it: node remove gives up a volume only with the advised option
+      code: names.length === 0
+      without: "true"
 - file: libs/operations/src/machines.ts
   destroys: the membership of a machine, and its pods
   test: test/guards/commands.component.test.ts

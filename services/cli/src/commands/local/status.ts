@@ -48,7 +48,7 @@ export function statusCommand(): Command {
     .option("-o, --output <format>", "output format: json or text (default)")
     .addHelpText(
       "after",
-      "\nThe text form exits with 1 while an application is down, a second server runs on the data of a database,\nor the cluster does not respond.",
+      "\nThe text form exits with 1 while an application is down, or a second server runs on the data of a database.\nIt also fails if the cluster does not respond.",
     );
   withVerbose(command, "also show addresses, process IDs, the safeguards, and all that the loss of a node costs");
   return withAccess(command).action(async (options: AccessOptions & { output?: string }) => {

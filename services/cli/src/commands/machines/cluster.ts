@@ -99,7 +99,7 @@ function removeCommand(): Command {
   const command = new Command("remove")
     .description("drain machines, remove them from a cluster, and uninstall Trireme from them")
     .argument("<machine...>", "names in the cluster, or destinations for ssh")
-    .option("--force", "do not drain, and also remove a machine that is not reachable")
+    .option("--force", "do not drain, and also remove a machine that is not reachable or still has volumes")
     .option("--purge", "also delete the machine's data, with its volumes")
     .addOption(kubeconfigOption());
   return withSelection(command).action((machines: string[], options: Options) =>

@@ -9,6 +9,9 @@ import { type AccessOptions, withAccess, asAdministrator, isServer } from "../op
 import { confirm } from "../options/confirm.ts";
 import { shutdownCommand } from "./machine.ts";
 
+const NEXT_STEP =
+  "if its machine still runs, stop its processes; delete its data directory unless you need a volume in it";
+
 /** A removal is finished only once the pods of the machine can start elsewhere. */
 function rejectKeptPods(machine: string, kept: readonly Pod[]): void {
   if (kept.length === 0) return;
@@ -22,7 +25,7 @@ export function removeServerCommand(): Command {
   const command = new Command("remove")
     .description("remove a running or failed server; run this on another server")
     .argument("<name>", "e.g. server2")
-    .option("--force", "do not drain the server's node", false);
+    .option("--force", "do not drain the server's node, and give up the volumes on it", false);
   return withAccess(command).action(async (name: string, _: unknown, self: Command) => {
     const options: AccessOptions & { force: boolean } = self.optsWithGlobals();
     const file = readHostFile(options.dataDir);
@@ -42,7 +45,7 @@ export function removeServerCommand(): Command {
       removeServer(access, at, name, options.force, createProgress()),
     );
     process.stdout.write(
-      `server "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n` +
+      `server "${name}" is removed; ${NEXT_STEP}\n` +
         "its disk has the keys of the cluster; unless you erase that disk, run `tri cluster certs rotate --all`\n",
     );
     rejectKeptPods(name, kept);
@@ -53,14 +56,12 @@ export function nodeCommands(): Command[] {
   const remove = new Command("remove")
     .description("drain a node, remove it and revoke its certificates")
     .argument("<name>", "e.g. node2")
-    .option("--force", "do not drain, e.g. because the machine has failed", false)
+    .option("--force", "do not drain, and give up the volumes on it, e.g. because the machine has failed", false)
     .action(async (name: string, options: AccessOptions & { force: boolean }) => {
       const kept = await asAdministrator(options, (access) =>
         removeNode(access, name, options.force, createProgress()),
       );
-      process.stdout.write(
-        `node "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n`,
-      );
+      process.stdout.write(`node "${name}" is removed; ${NEXT_STEP}\n`);
       rejectKeptPods(name, kept);
     });
   return [recoverNodeCommand(), withAccess(remove), shutdownCommand()];

@@ -1,5 +1,16 @@
-import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, isNodeReady } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  NODES,
+  type Node,
+  PERSISTENTVOLUMES,
+  PODS,
+  type PersistentVolume,
+  type Pod,
+  isNodeReady,
+} from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
+import { claimKeyOf, generationOf, homeOf, isPinned } from "@trireme/contracts";
 import { drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
 import { apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
@@ -122,6 +133,7 @@ async function drain({ client }: Access, node: string): Promise<void> {
   const context = { client, now: Date.now, sleep, deadline: Date.now() + DRAIN_TIMEOUT_MS, report() {} };
   try {
     await handOver(context, node);
+    await checkNoVolumes(client, node);
     await drainNode(context, node, { force: true, ignoreDaemonsets: true, deleteEmptydirData: true });
   } catch (thrown) {
     if (!hasCode(thrown, "Timeout")) throw thrown;
@@ -129,6 +141,22 @@ async function drain({ client }: Access, node: string): Promise<void> {
       fix: "use --force to remove it anyway",
     });
   }
+}
+
+/** Throws if a volume has its data only on the node, whose disk is usually erased next. */
+async function checkNoVolumes(client: Access["client"], node: string): Promise<void> {
+  const { items } = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
+  const names = items
+    .filter((one) => one.status?.phase === "Bound" && isPinned(one) && homeOf(one) === node)
+    // A standby has the data too, and the budget of its database guards the drain.
+    .filter((one) => generationOf(one) === undefined)
+    .map(claimKeyOf);
+  if (names.length === 0) return;
+  throw new TriremeError("Conflict", `${node} is not removed, since it has the data of: ${names.join(", ")}`, {
+    fix:
+      "move each volume with `tri volume move VOLUME --to NODE -p PROJECT`, or add --force to give up that data; " +
+      `to keep ${node}, run \`tri node uncordon ${node}\``,
+  });
 }
 
 async function waitUnlisted(access: Access, address: string | undefined): Promise<void> {
