@@ -192,8 +192,8 @@ it("backs up and restores the database, and moves the other volume", TIMEOUT, as
 });
 
 it("changes the database after a stop, and starts it again after the machine was removed", TIMEOUT, async () => {
-  await stopsUnconfirmed("shop", "tri stop db -n shop");
-  await works("shop", "DB=4 tri apply");
+  // The restore has removed the member on the lost machine, so the stop has no pod to wait for.
+  await works("shop", "tri stop db -n shop; DB=4 tri apply");
   expect(await works("shop", "tri exec db printenv V")).toBe("4\n");
   await works("shop", "tri down");
   await works("", "tri delete node server3");
