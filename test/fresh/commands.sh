@@ -64,10 +64,14 @@ one_runtime() {
 # Uses a clone of its own, so that the tutorial still starts from nothing.
 without_root() {
   useradd --create-home dev && cp -r /trireme /home/dev/clone && chown -R dev /home/dev/clone || return 1
+  # Only root can install this library of Node. It is removed again, since the tutorial must install it by itself.
+  { apt-get update -q && apt-get install -q -y libatomic1; } >/dev/null || return 1
   HOME=/home/dev setpriv --reuid dev --regid dev --clear-groups bash -ec 'cd ~/clone
     trap "./tri down --purge" EXIT
     ./tri up
     [ "$(./tri status --verbose | grep -c "nats [0-9]")" = 3 ]'
+  local code=$?
+  dpkg --purge libatomic1 >/dev/null && return "$code"
 }
 
 # Prints the network links of clusters. Other clusters of this machine may have some.

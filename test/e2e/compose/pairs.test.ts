@@ -73,6 +73,13 @@ async function recordVisits(address: string, ledger: Ledger, signal: AbortSignal
   }
 }
 
+function unattended(args: readonly string[]): readonly string[] {
+  // `up` is `apply` after a check of the local cluster, which only one command at a time may make.
+  if (args[0] === "up") return args.with(0, "apply");
+  // A rollback across a changed task asks for confirmation.
+  return args[0] === "rollback" ? [...args, "--yes"] : args;
+}
+
 function terminalOf(project: string, log: string[]): Terminal {
   const folder = join(HOME, project);
   mkdirSync(folder);
@@ -83,8 +90,7 @@ function terminalOf(project: string, log: string[]): Terminal {
     now: Date.now,
     sleep,
     writeFile: (text) => writeFileSync(join(folder, "compose.yaml"), text),
-    // `up` is `apply` after a check of the local cluster, which only one command at a time may make.
-    tri: (args) => tri(args[0] === "up" ? args.with(0, "apply") : args, { cwd: folder, timeoutMs: COMMAND_MS }),
+    tri: (args) => tri(unattended(args), { cwd: folder, timeoutMs: COMMAND_MS }),
     note: (line) => log.push(`${new Date().toISOString()} ${line}`),
   };
 }

@@ -59,7 +59,7 @@ export async function adoptOldProject(project: OldProject): Promise<void> {
   };
   await expectData("tri upgrade", 1);
   for (const service of ["db", "app"]) await inside(project, service, "echo later >/data/rows");
-  const commands = ["tri backup restore --yes", "tri apply", "tri rollback --to-revision 1", "tri apply"];
+  const commands = ["tri backup restore --yes", "tri apply", "tri rollback --to-revision 1 --yes", "tri apply"];
   for (const [i, command] of commands.entries()) {
     await sh(project, command);
     await expectData(command, i + 2);
