@@ -101,7 +101,7 @@ services:
   it("is not copied without a backup, or over a namespace", async () => {
     expect(await failure(["clone", "notes", "notes-pr-1"])).toMatch(/has no backup[^]*tri backup enable/);
     await ok(["backup", "enable", repository, "--schedule", "none"]);
-    expect(await failure(["clone", "notes", "default"])).toContain("the namespace default exists");
+    expect(await failure(["clone", "notes", "default"])).toContain("the name default is in use");
   }, 120_000);
 
   it("gives a tenant a preview with the file of a pull request, and folders of its own", async () => {

@@ -380,7 +380,7 @@ class BindMount {
     const kind = this.isSecret(files) ? "Secret" : "ConfigMap";
     const stem = baseName(bind.label).replace(/^[.~]*$/, "project");
     const name = addVersion(context, kind, stem, bind.uses[0]!.mount, dataOf(kind, files));
-    this.note(prefix === "" ? "routine" : "adapted", `${description} from a ${kind}`);
+    this.note(prefix === "" ? "routine" : "adapted", description);
     return addFileVolume(service.pod, kind, name, files, prefix);
   }
 

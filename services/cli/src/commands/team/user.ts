@@ -239,6 +239,6 @@ async function removeUsers({ client }: Access, name: string, { project }: UserOp
         `warning: RoleBinding ${metadata.name} still gives ${names} access to ${namespace}; ${name} may be able to use it`,
       );
     }
-    if (others.length > 0) printNote(`To delete one, run: tri delete rolebinding NAME -n ${namespace}`);
+    if (others.length > 0) printNote(`To delete one, run: tri delete rolebinding NAME -p ${namespace}`);
   }
 }

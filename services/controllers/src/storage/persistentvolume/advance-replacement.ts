@@ -80,7 +80,7 @@ function advance(
     const isOrphan =
       isActive &&
       (!first || first.status?.phase === "Released" || isKeptForUndo(first) || !isSame(replacementOf(first), current));
-    return isOrphan ? [record(observed, volume, failed(current, "the request's claim was deleted"))] : undefined;
+    return isOrphan ? [record(observed, volume, failed(current, "the volume was deleted"))] : undefined;
   }
   if (current.source === "class" && current.phase === "Switching") {
     const isLate = (observed.now ?? 0) - current.since > STOP_TIMEOUT_MS;

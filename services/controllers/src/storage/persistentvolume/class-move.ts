@@ -103,7 +103,7 @@ export function startClassMove(
   }
   // A tenant can create a claim of that name, and quotas charge only the moved claim afterwards.
   if (sizeOf(target) !== sizeOf(claim))
-    return refusal(`the size of claim ${name} differs from that of ${claimOf(volume)}`);
+    return refusal(`the size of volume ${name} differs from that of ${claimOf(volume)}`);
   // The cache of volumes can lag behind that of claims.
   if (isBound(target) && observed.volumes.some(({ spec }) => spec.claimRef?.uid === target.metadata.uid))
     return startReplacement(observed, volume, { id, source: "class", ref, others: [name] });
@@ -138,7 +138,7 @@ export function rebind(
   // A tenant can expand or replace the temporary claim during the move.
   const holder = sibling?.(claimOf(target))?.claim;
   if (holder === undefined || holder.metadata.uid !== target.spec.claimRef?.uid || sizeOf(holder) !== sizeOf(claim))
-    return "a claim was resized or deleted during the move";
+    return "a volume was resized or deleted during the move";
   // A release during the move may have given the claim a single writer, which a shared volume would not fence.
   if (!jsonEqual(holder.spec.accessModes, accessModes)) return "the writers of the volume changed during the move";
   if (replacementOf(target)?.phase !== "Done") {

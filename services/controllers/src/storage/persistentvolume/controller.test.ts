@@ -137,7 +137,7 @@ describe("the controller of claims", () => {
   it.each([
     [300, "1Gi", "Checking"],
     [301, "1Gi", "Failed the class local has not created a volume: see `tri events -p shop`"],
-    [0, "2Gi", "Failed the size of claim tri-move-r-c differs from that of data"],
+    [0, "2Gi", "Failed the size of volume tri-move-r-c differs from that of data"],
   ])("after %d s, a move whose target of %s has no volume is %s", async (seconds, storage, expected) => {
     const { cluster, claims, bind, put } = world();
     const creationTimestamp = api.formatTime(Date.parse(NOW) - seconds * 1000);

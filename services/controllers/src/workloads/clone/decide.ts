@@ -133,7 +133,7 @@ function nextStep(observed: Observed, clone: ProjectClone): Decision {
     return enter(
       clone,
       "Refused",
-      { message: `the namespace ${clone.metadata.name} exists`, fix: "choose another name" },
+      { message: `the name ${clone.metadata.name} is in use`, fix: "choose another name" },
       now,
     );
   }
@@ -183,7 +183,7 @@ function restore({ claims, now, source }: Observed, clone: ProjectClone): Decisi
       return enter(clone, "Failed", { message, isDamage: DAMAGE.includes(progress.reason) }, now);
     }
     if (volume === undefined && now > parseTime(startTime)! + BIND_MS)
-      return enter(clone, "Failed", `claim ${planned.name} got no volume of the class local-path`, now);
+      return enter(clone, "Failed", `volume ${planned.name} got no storage of the class local-path`, now);
     if (volume && (planned.snapshot === undefined || (progress?.phase === "Done" && !isGranted))) continue;
     left += 1;
     if (claim === undefined) actions.push({ type: "createClaim", volume: planned });
