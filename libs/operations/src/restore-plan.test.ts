@@ -1,4 +1,5 @@
 import { type PersistentVolumeClaim, type ProjectBackup, type ProjectRevision, formatTime } from "@trireme/api";
+import { UNSAVED_FOLDER, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { backupOfRevision, holdersOf, planRestore, selectSet } from "./restore-plan.ts";
 
@@ -28,6 +29,14 @@ it.each([
 ])("selects %s", (_, wanted, ids) => {
   const { volumes } = selectSet(CLAIMS, [backup(1), backup(3), backup(5, 1, "Failed")], wanted);
   expect(volumes.map(({ snapshot }) => snapshot?.id)).toEqual(ids);
+});
+
+it("restores a backup without its folder that has become read-only since", () => {
+  const annotations = { [VOLUME_ANNOTATIONS.folder]: "/srv/up", [UNSAVED_FOLDER]: "true" };
+  const claims = [claim("db", 3), { ...claim("up", 3), metadata: { name: "up", annotations } }];
+  const { omitted, spec, warnings } = planRestore(claims, [backup(3)], {}, 8 * HOUR);
+  expect({ omitted, spec }).toEqual({ omitted: [], spec: { backup: "b3", volumes: ["db"] } });
+  expect(warnings).toEqual(["warning: volume up is in the backup, but is not restored"]);
 });
 
 it("names the nodes that hold a backup", () => {

@@ -9,6 +9,7 @@ import {
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import {
+  UNSAVED_FOLDER,
   VOLUME_ANNOTATIONS,
   type VolumeSnapshot,
   describeBackupAge,
@@ -22,8 +23,11 @@ const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
 export const folderOf = ({ metadata }: PersistentVolumeClaim): string | undefined =>
   metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
+/** Such a folder may still be in the backups from before it became read-only, or was excluded. */
+const isLeftAlone = ({ metadata }: PersistentVolumeClaim): boolean => metadata.annotations?.[UNSAVED_FOLDER] === "true";
+
 const isSaved = (claim: PersistentVolumeClaim): boolean =>
-  folderOf(claim) === undefined || snapshotsOfClaim(claim).length > 0;
+  folderOf(claim) === undefined || (snapshotsOfClaim(claim).length > 0 && !isLeftAlone(claim));
 
 /** Leaves out the folders of a service that have no backups, such as read-only ones. */
 export function savedClaims(claims: readonly PersistentVolumeClaim[]): readonly PersistentVolumeClaim[] {
@@ -71,7 +75,9 @@ export function selectSet(
       return id ? { id, at } : [];
     });
   };
-  const candidates = claims.filter((one) => (named.length > 0 ? named.includes(nameOf(one)) : listOf(one).length > 0));
+  const candidates = claims.filter((one) =>
+    named.length > 0 ? named.includes(nameOf(one)) : listOf(one).length > 0 && !isLeftAlone(one),
+  );
   const lists = candidates.map(listOf);
   const anchor = backup
     ? (sets.find(({ id }) => id === backup) ?? claims.flatMap(listOf).find(({ id }) => backup.startsWith(id)))
@@ -121,7 +127,7 @@ export interface RestorePlan {
   readonly consequence: string;
   /** Each starts with `warning: `. */
   readonly warnings: readonly string[];
-  /** The volumes that the backup has, and that the restore leaves out although all are wanted. */
+  /** The volumes that the backup has, and that the restore cannot return although all are wanted. */
   readonly omitted: readonly string[];
   /** The paths of the mounted folders that it replaces. */
   readonly folders: readonly string[];
@@ -146,8 +152,9 @@ export function planRestore(
   const loss = `Everything written since ${isKnown && !isFuture(oldest, now) ? formatTime(oldest) : "then"} is lost`;
   const mix = describeMix(claims, set);
   const volumes = set.volumes.map(({ claim }) => nameOf(claim));
-  const omitted = wanted.volumes?.length ? [] : savedVolumes(backups, set).filter((name) => !volumes.includes(name));
-  const omissions = omitted.map((name) => `volume ${name} is in the backup, but is not restored`);
+  const skipped = wanted.volumes?.length ? [] : savedVolumes(backups, set).filter((name) => !volumes.includes(name));
+  const omissions = skipped.map((name) => `volume ${name} is in the backup, but is not restored`);
+  const omitted = skipped.filter((name) => !claims.some((one) => nameOf(one) === name && isLeftAlone(one)));
   return {
     spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
     consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day. If a node runs short of disk space, the undo ends earlier.`,

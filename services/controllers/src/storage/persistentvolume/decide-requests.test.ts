@@ -458,3 +458,12 @@ describe("a failover", () => {
     expect(Object.values(world.request({}).run().volumes).map(x.freshCopyOf)).toEqual([undefined, undefined]);
   });
 });
+
+it("shows on the claim of a folder that backups no longer save it", () => {
+  const world = new World().asFolder("a").annotate({ [x.VOLUME_ANNOTATIONS.folder]: "/home/data" });
+  const markWith = (saved: string | undefined): string | undefined => {
+    world.volumes["a"] = withAnnotations(world.volumes["a"]!, { [x.BACKUP_FOLDER]: saved });
+    return world.run().claims["a"]!.metadata.annotations?.[x.UNSAVED_FOLDER];
+  };
+  expect([undefined, "true", "false"].map(markWith)).toEqual(["true", undefined, "true"]);
+});

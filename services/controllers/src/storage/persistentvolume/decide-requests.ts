@@ -13,7 +13,10 @@ import {
   NO_REQUEST,
   type ReplaceRequest,
   type Replacement,
+  UNSAVED_FOLDER,
   USED_BYTES,
+  VOLUME_ANNOTATIONS,
+  savedFolderOf,
   VOLUME_HAS_DATA,
   activeReplacementOf,
   conflictCommand,
@@ -52,7 +55,7 @@ export function decideRequests(observed: ClaimObserved, volume: PersistentVolume
   const { progress, ...step } =
     replace(observed, volume) ??
     stopInConflict(observed, volume) ??
-    copyUsage(claim, volume) ??
+    describeVolume(claim, volume) ??
     syncBackups(observed, volume);
   const snapshots = snapshotsOf(volume);
   const shown = progress ? showProgress(progress) : claim.status?.data?.progress;
@@ -160,9 +163,16 @@ function end({ claim, pods }: ClaimObserved, request: ReplaceRequest, isDone: bo
   };
 }
 
-function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume): Step | undefined {
-  const used = metadata.annotations?.[USED_BYTES];
-  return used === claim.metadata.annotations?.[USED_BYTES] ? undefined : annotateClaim(claim, { [USED_BYTES]: used });
+/** Shows facts of the volume on its claim, for users who cannot read the volume. */
+function describeVolume(claim: PersistentVolumeClaim, volume: PersistentVolume): Step | undefined {
+  const { annotations = {} } = claim.metadata;
+  const isUnsaved = VOLUME_ANNOTATIONS.folder in annotations && savedFolderOf(volume) === undefined;
+  const facts = {
+    [USED_BYTES]: volume.metadata.annotations?.[USED_BYTES],
+    [UNSAVED_FOLDER]: isUnsaved ? "true" : undefined,
+  };
+  const isCurrent = Object.entries(facts).every(([key, value]) => annotations[key] === value);
+  return isCurrent ? undefined : annotateClaim(claim, facts);
 }
 
 /** Copies the claim's choices about backups to the volume, and unlists the snapshots that only a removed node held. */
