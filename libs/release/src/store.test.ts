@@ -91,7 +91,7 @@ test("adopts only the well-formed fields of an annotated revision", () => {
   };
   const marks = { rollback: true, restored: true, failedRequests: true, completedTasks: ["seed"] };
   const commit = { commit: "abc", commitSubject: "x".repeat(253), branch: "main" };
-  for (const kept of [marks, commit, { outcome: "failed" }, { outcome: "rejected" }])
+  for (const kept of [marks, commit, { backup: "before-release-1" }, { outcome: "failed" }, { outcome: "rejected" }])
     expect(adopt(kept)).toEqual([{ ...entry, ...kept }]);
   expect(adopt({ rollback: 1, restored: 1, failedRequests: 1, outcome: "best", completedTasks: [] })).toEqual([entry]);
   expect(adopt({ completedTasks: Array.from({ length: 101 }, () => "a") })[0]!.completedTasks).toHaveLength(100);

@@ -200,11 +200,12 @@ export function historyEntries(
 /** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
 function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
   const { revision, secretName, digest, time, cause, outcome, rollback, completedTasks = [], crashed = [] } = annotated;
+  const { backup = "" } = annotated;
   const commit = commitOf(annotated);
   const isWellFormed =
     /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
     /^\d{4}-/.test(formatTime(Date.parse(time))) &&
-    [secretName, digest, cause, ...Object.values(commit), ...completedTasks, ...crashed].every(
+    [secretName, digest, cause, backup, ...Object.values(commit), ...completedTasks, ...crashed].every(
       (text) => typeof text === "string" && text.length <= 253,
     );
   if (!isWellFormed) throw new Error("a field has the wrong type");
@@ -215,6 +216,7 @@ function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
     cause,
     time: formatTime(Date.parse(time)),
     ...commit,
+    ...(backup && { backup }),
     ...(rollback === true && { rollback }),
     ...(annotated.restored === true && { restored: true }),
     ...(annotated.failedRequests === true && { failedRequests: true }),
