@@ -14,7 +14,7 @@ import {
 } from "@trireme/api";
 import { type Clock, pollUntil } from "@trireme/base";
 import { type ApiClient, type ResourceRef, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
-import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/contracts";
+import { BACKUP_HOOKS, HEALTH_PROBE, NAME_LABEL, hookCommand } from "@trireme/contracts";
 import { GRADE, type Visit, oldestProbes, sender, sitesOf, visitAll } from "@trireme/health";
 import type { Problem } from "./plan.ts";
 
@@ -29,6 +29,8 @@ const STATUS_CHANNEL = 3;
 const SITE_WAIT = { intervalMs: 5_000, timeoutMs: 60_000 };
 const REQUEST_MS = 10_000;
 
+const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
+
 /** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
 export async function checkCopy(
   client: ApiClient,
@@ -36,7 +38,6 @@ export async function checkCopy(
   workloads: readonly KubeObject[],
   signal: AbortSignal,
 ): Promise<Problem | undefined> {
-  const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
   // A stale cache could lack the pod with the check.
   const { items } = await client.resource<Pod>(PODS, copy).list();
   const live = items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
@@ -84,12 +85,21 @@ export async function checkSites(
   const list = async (resource: ResourceRef, namespace: string) =>
     (await client.resource<KubeObject>(resource, namespace).list()).items;
   const entrances = [...(await list(INGRESSES, project)), ...(await list(SERVICES, project))];
+  const copies = new Map(((await list(PODS, copy)) as Pod[]).map((pod) => [serviceOf(pod), pod]));
+  // The copy may run an older revision with another `site_check`. Both sides must get the same request.
+  const withCheckOfCopy = (pod: Pod): Pod => {
+    const check = (copies.get(serviceOf(pod)) ?? pod).metadata.annotations?.[HEALTH_PROBE] ?? "";
+    return {
+      ...pod,
+      metadata: { ...pod.metadata, annotations: { ...pod.metadata.annotations, [HEALTH_PROBE]: check } },
+    };
+  };
   const visitIn = async (namespace: string, prefix = ""): Promise<Visit[]> => {
     const sites = sitesOf(entrances, await list(SERVICES, namespace)).map((one) => ({
       ...one,
       host: prefix + one.host,
     }));
-    const pods = ((await list(PODS, namespace)) as Pod[]).filter(isPodReady);
+    const pods = ((await list(PODS, namespace)) as Pod[]).filter(isPodReady).map(withCheckOfCopy);
     return visitAll(oldestProbes(sites, pods), sites, sender(client, REQUEST_MS));
   };
   const working = (await visitIn(project)).filter(({ grade }) => grade > GRADE.error);
