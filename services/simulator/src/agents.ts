@@ -110,13 +110,12 @@ export class Agents {
     }
   }
 
-  /** Reports the present phase of a hand-over as complete. */
+  /** Reports the present phase of a hand-over or a failover as complete. */
   private async handOver(volume: PersistentVolume): Promise<void> {
     const { client, time } = this.options;
     const { name, resourceVersion } = volume.metadata;
-    const { id, isFromCopies, phase, source, volumes } = activeReplacementOf(volume) ?? {};
-    if (source !== "move" || !isFromCopies || volumes?.[0] !== name || !actingNode(volume) || phaseReportOf(volume))
-      return;
+    const { id, isFromCopies, phase, volumes } = activeReplacementOf(volume) ?? {};
+    if (!isFromCopies || volumes?.[0] !== name || !actingNode(volume) || phaseReportOf(volume)) return;
     await sleepOn(time, PHASE_MS);
     const patch = recordPatch({ resourceVersion }, { report: { id, phase } });
     await ignoring(["Conflict", "NotFound"], client.resource(PERSISTENTVOLUMES).patch(name, patch));

@@ -1,7 +1,15 @@
-import { type KubeObject, NODES, PODS, resourceForKind } from "@trireme/api";
+import { type KubeObject, NODES, PODS, type PersistentVolume, resourceForKind } from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
 import { FORECAST_RESOURCES, type Forecast, type WhatIf } from "@trireme/controller";
-import { DEPENDS_ON, FENCED_PODS, LOCAL_PATH_ROOT, MAX_LOSS, NAME_LABEL, formatDependencies } from "@trireme/contracts";
+import {
+  DEPENDS_ON,
+  FENCED_PODS,
+  LOCAL_PATH_ROOT,
+  MAX_LOSS,
+  NAME_LABEL,
+  formatDependencies,
+  withCopies,
+} from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { SimulatedCluster } from "./cluster.ts";
@@ -112,6 +120,26 @@ describe("forecast", { timeout: 120_000 }, () => {
     expect(volumes).toEqual([{ namespace: "default", claim: "data-files-0", from: "a", to: "c" }]);
     expect(unavailable).toMatchObject([{ downSeconds: expect.closeTo(12, -1) }, { downSeconds: null }]);
     expect(failures).toEqual([]);
+  });
+
+  it("continues a volume with max_loss from its copy after the loss of its node", async () => {
+    const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    const volumeClaimTemplates = [{ metadata: { name: "data", annotations: { [MAX_LOSS]: "2m" } }, spec: claim }];
+    const { cluster, time } = await startCluster(
+      workload("StatefulSet", "files", 1, { spec: { volumeClaimTemplates } }),
+    );
+    const fresh = { copy: { id: "abc", at: time.now(), bytes: 1, holder: "b" }, fenceMs: 100_000 };
+    const objects = FORECAST_RESOURCES.flatMap((resource) => cluster.api.objects(resource)).map((one) =>
+      one.kind === "PersistentVolume" ? withCopies(one as PersistentVolume, { fresh }) : one,
+    );
+    const { unavailable, volumes, warnings } = await forecast({
+      whatIf: { type: "lose", nodes: ["a"] },
+      objects,
+      nowMs: time.now(),
+    });
+    expect(volumes).toEqual([{ namespace: "default", claim: "data-files-0", from: "a", to: "b" }]);
+    expect(unavailable).toMatchObject([{ downSeconds: expect.any(Number) }]);
+    expect(warnings).toEqual([]);
   });
 
   it("moves the pods that a lost node fences", async () => {

@@ -22,7 +22,7 @@ import {
   type WhatIf,
   podsToDrain,
 } from "@trireme/controller";
-import { fencedPodsOf, fencingPeriodOf, homeOf, msWhileLeaving } from "@trireme/contracts";
+import { fencedPodsOf, fencingPeriodOf, homeOf, isPinned, msWhileLeaving } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { SimulatedCluster } from "./cluster.ts";
 import { estimateFrom } from "./estimates.ts";
@@ -81,7 +81,8 @@ async function simulate(time: VirtualTime, { whatIf, objects, nowMs }: ForecastR
     volumes: cluster.api.objects(PERSISTENTVOLUMES).flatMap((volume) => {
       const { name: claim = "", namespace = "" } = volume.spec.claimRef ?? {};
       const from = homes.get(volume.metadata.name);
-      return from && from !== homeOf(volume) ? { namespace, claim, from, to: homeOf(volume) } : [];
+      // The folder of a local cluster is on no node, and only its backups follow its pods.
+      return from && isPinned(volume) && from !== homeOf(volume) ? { namespace, claim, from, to: homeOf(volume) } : [];
     }),
     unavailable: history.unavailable(),
     blocked: [...change.blocked.values()].map(({ namespace, pod, reason, seconds }) => ({

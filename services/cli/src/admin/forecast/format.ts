@@ -1,4 +1,5 @@
 import type { Forecast } from "@trireme/controller";
+import { schedulingCause } from "@trireme/diagnosis";
 import { formatTable } from "../../shared/table.ts";
 
 export function formatForecast({
@@ -11,7 +12,7 @@ export function formatForecast({
   seconds,
 }: Forecast): string {
   const pending = moves.flatMap((one) =>
-    one.pending === undefined ? [] : [`${serviceOf(one.workload)} (${one.namespace}): ${one.pending}`],
+    one.pending === undefined ? [] : [`${serviceOf(one.workload)} (${one.namespace}): ${schedulingCause(one.pending)}`],
   );
   const availability = unavailable.length === 0 ? " No service would lose ready pods." : "";
   return [
