@@ -47,7 +47,7 @@ services/cli/src/kubectl/pods/post-mortems.ts:
 libs/operations/src/recovery.ts:
   tri delete volume: test/e2e/operations/lost-data.test.ts
 services/cli/src/projects/project/deploy.ts:
-  --volumes: test/guards/commands.component.test.ts
+  tri delete volume: test/guards/commands.component.test.ts
 services/cli/src/projects/project/fill.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
 services/cli/src/projects/project/origin.ts:

@@ -127,9 +127,17 @@ describe("down", () => {
 describe("apply", () => {
   it("deletes an unused volume only with --volumes", async () => {
     await applyData();
-    const [flag] = /--\w+(?=` deletes it)/.exec(await apply("")) ?? [];
+    await apply("");
     expect(await names()).toEqual(["data"]);
-    await apply("", "", flag);
+    await apply("", "", "--volumes");
+    expect(await names()).toEqual([]);
+  });
+
+  it("advises a command that deletes an unused volume of this project, from any folder", async () => {
+    await applyData();
+    const [command] = /tri delete volume data -p \S+(?=` deletes it)/.exec(await apply(""))!;
+    enter("elsewhere");
+    await run(command);
     expect(await names()).toEqual([]);
   });
 

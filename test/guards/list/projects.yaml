@@ -328,7 +328,7 @@
       code: users?.some((name) => declared.services.includes(name))
       without: undefined
     - it: starts no second service
-      code: shared === undefined
+      code: next === undefined
       without: "true"
 
 - file: services/apiserver/src/compose/requests.ts

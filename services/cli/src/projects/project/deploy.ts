@@ -159,7 +159,9 @@ export async function planDeploy(
         fix: `omit its name; \`tri run --rm ${task}\` runs it once more`,
       });
     for (const name of plan.unusedVolumes)
-      options.progress.note(`volume ${name} is no longer used; \`tri up --volumes\` deletes it`);
+      options.progress.note(
+        `volume ${name} is no longer used; \`tri delete volume ${name} -p ${plan.version.name}\` deletes it`,
+      );
   }
   if (manifests.length > 0 || !plan || !changesNothing(plan))
     await checkPorts(access, changes, plan !== undefined, freed);
