@@ -292,8 +292,8 @@ function restartOfMembers({ standbys: before }: State, { standbys, workload }: S
   if (before + standbys === 0 || workload.spec.replicas === 0) return undefined;
   if (before === standbys) return "restarts its standbys, and then switches over; writes pause for some seconds";
   const data = before === 0 ? "its data" : "the data of its primary";
-  if (standbys === 0) return `restarts as one database with ${data}; writes pause meanwhile`;
-  return `restarts with ${data}; writes pause meanwhile, and then ${standbys} standbys copy all data to other nodes`;
+  if (standbys === 0) return `restarts as one database with ${data}; it is down meanwhile`;
+  return `restarts with ${data}; it is down meanwhile, and then ${standbys} standbys copy all data to other nodes`;
 }
 
 function restartOf(old: State, next: State, changes: readonly ObjectChange[]): string {
