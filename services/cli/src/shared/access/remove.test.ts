@@ -1,3 +1,4 @@
+import { HOSTNAME_LABEL, READ_ONLY_FOLDER } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { expect, it } from "vitest";
 import type { Progress } from "../progress.ts";
@@ -15,9 +16,9 @@ const SHARED_DISK = {
   status: { phase: "Bound" },
 };
 
-/** Removes a node whose record and Node object are gone already, and which has these pods. */
-function removeAgain(force: boolean, ...pods: object[]) {
-  const items: Record<string, object[]> = { pods, persistentvolumes: [SHARED_DISK] };
+/** Removes a node whose record and Node object are gone already. */
+function removeAgain(force: boolean, pods: object[], volume: object = SHARED_DISK) {
+  const items: Record<string, object[]> = { pods, persistentvolumes: [volume] };
   const missing = (name: string) => Promise.reject(new TriremeError("NotFound", name));
   const resource = ({ resource: kind }: { resource: string }) => {
     return { get: missing, patch: missing, delete: missing, list: async () => ({ items: items[kind] ?? [] }) };
@@ -26,9 +27,27 @@ function removeAgain(force: boolean, ...pods: object[]) {
 }
 
 it.each([true, false])("reports a pod that an earlier removal has kept (force: %s)", async (force) => {
-  expect(await removeAgain(force, WRITER)).toEqual([WRITER]);
+  expect(await removeAgain(force, [WRITER])).toEqual([WRITER]);
+});
+
+const OWN_DISK = {
+  metadata: { name: "disk", labels: { [HOSTNAME_LABEL]: "lost" } },
+  spec: { hostPath: { path: "/data" }, nodeAffinity: {}, claimRef: SHARED_DISK.spec.claimRef },
+  status: { phase: "Bound" },
+};
+
+it("gives up the volume of a machine that cannot be drained only with --force", async () => {
+  await expect(removeAgain(false, [WRITER], OWN_DISK)).rejects.toThrow("it has the data of: shop/data");
+  expect(await removeAgain(true, [WRITER], OWN_DISK)).toEqual([]);
+});
+
+it.each([
+  ["a read-only folder", { metadata: { ...OWN_DISK.metadata, annotations: { [READ_ONLY_FOLDER]: "true" } } }],
+  ["a database with standbys", { status: { phase: "Bound", data: { copies: { standbys: { members: [] } } } } }],
+])("needs no --force for %s", async (_, change) => {
+  expect(await removeAgain(false, [WRITER], { ...OWN_DISK, ...change })).toEqual([]);
 });
 
 it("does not find a node of which nothing is left", async () => {
-  await expect(removeAgain(true)).rejects.toThrow('the cluster has no node "lost"');
+  await expect(removeAgain(true, [])).rejects.toThrow('the cluster has no node "lost"');
 });

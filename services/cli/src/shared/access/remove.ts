@@ -10,7 +10,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
-import { claimKeyOf, generationOf, homeOf, isPinned } from "@trireme/contracts";
+import { claimKeyOf, generationOf, homeOf, isPinned, isReadOnlyFolder } from "@trireme/contracts";
 import { drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
 import { apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
@@ -64,7 +64,8 @@ export async function removeServer(
       );
     }
     const wasReady = await isServing(access.client, record?.data?.["address"]);
-    const kept = await drainAndRemove(access, name, force || node === undefined || !isNodeReady(node), progress);
+    const isLost = node === undefined || !isNodeReady(node);
+    const kept = await drainAndRemove(access, name, { force, isLost }, progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
     if (member !== undefined) await progress.step(`remove ${name} from the store`, () => removeMember(members, name));
@@ -112,7 +113,7 @@ export async function removeNode(access: Access, name: string, force: boolean, p
       `"${name}" is a server: remove it with ./tri server remove ${name}, or only move its pods with ./tri node drain ${name}`,
     );
   }
-  return drainAndRemove(access, name, force || node === undefined, progress);
+  return drainAndRemove(access, name, { force, isLost: node === undefined }, progress);
 }
 
 /** A removal is not finished while the machine has pods, so a repeated command reports them again. */
@@ -121,8 +122,14 @@ async function hasPods({ client }: Access, name: string): Promise<boolean> {
   return items.length > 0;
 }
 
-async function drainAndRemove(access: Access, name: string, force: boolean, progress: Progress): Promise<Pod[]> {
-  if (force) return removeLostMachine(access.client, name, progress.note);
+async function drainAndRemove(
+  access: Access,
+  name: string,
+  { force, isLost }: { force: boolean; isLost: boolean },
+  progress: Progress,
+): Promise<Pod[]> {
+  if (isLost && !force) await checkNoVolumes(access.client, name);
+  if (isLost || force) return removeLostMachine(access.client, name, progress.note);
   const node = await ignoreNotFound(setUnschedulable(access.client, name, true));
   if (node !== undefined) await progress.step(`drain ${name}`, () => drain(access, name));
   await removeMachine(access.client, name, progress.note);
@@ -147,15 +154,18 @@ async function drain({ client }: Access, node: string): Promise<void> {
 async function checkNoVolumes(client: Access["client"], node: string): Promise<void> {
   const { items } = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
   const names = items
-    .filter((one) => one.status?.phase === "Bound" && isPinned(one) && homeOf(one) === node)
+    .filter((one) => one.status?.phase === "Bound" && isPinned(one) && !isReadOnlyFolder(one) && homeOf(one) === node)
     // A standby has the data too, and the budget of its database guards the drain.
     .filter((one) => generationOf(one) === undefined)
     .map(claimKeyOf);
   if (names.length === 0) return;
   throw new TriremeError("Conflict", `${node} is not removed, since it has the data of: ${names.join(", ")}`, {
-    fix:
-      "move each volume with `tri volume move VOLUME --to NODE -p PROJECT`, or add --force to give up that data; " +
-      `to keep ${node}, run \`tri node uncordon ${node}\``,
+    fix: [
+      `if ${node} runs, move each volume with \`tri volume move VOLUME --to NODE -p PROJECT\`;`,
+      `if it is lost, \`tri node recover ${node}\` restores the volumes from their backups;`,
+      "to remove it without that data, as for a folder of the machine, add --force;",
+      `to keep it, run \`tri node uncordon ${node}\``,
+    ].join("\n"),
   });
 }
 
