@@ -290,8 +290,8 @@ export const ATTACHED_VOLUME = annotation("trireme.dev/volume", "VolumeAttachmen
 export const READ_ONLY_FOLDER = annotation("trireme.dev/read-only", PV, ["client", "controller"], "boolean");
 /** The folder [belongs to one project](volumes.md#a-folder-belongs-to-one-project). No second project may write it. */
 export const EXCLUSIVE_FOLDER = annotation("trireme.dev/exclusive", PV, "client", "boolean");
-/** The claim's folder is read-only or excluded from backups, so a restore of the project leaves it alone. */
-export const UNSAVED_FOLDER = annotation("trireme.dev/unsaved-folder", PVC, "controller", "boolean", {
+/** The claim's volume has `trireme.dev/read-only`, so a restore of the project leaves the folder alone. */
+export const READ_ONLY_CLAIM = annotation("trireme.dev/read-only-claim", PVC, "controller", "boolean", {
   history: "omits",
   undo: "ignores",
 });

@@ -1,5 +1,5 @@
 import { type PersistentVolumeClaim, type ProjectBackup, type ProjectRevision, formatTime } from "@trireme/api";
-import { UNSAVED_FOLDER, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { READ_ONLY_CLAIM, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { backupOfRevision, holdersOf, planRestore, selectSet } from "./restore-plan.ts";
 
@@ -32,7 +32,7 @@ it.each([
 });
 
 it("restores a backup without its folder that has become read-only since", () => {
-  const annotations = { [VOLUME_ANNOTATIONS.folder]: "/srv/up", [UNSAVED_FOLDER]: "true" };
+  const annotations = { [VOLUME_ANNOTATIONS.folder]: "/srv/up", [READ_ONLY_CLAIM]: "true" };
   const claims = [claim("db", 3), { ...claim("up", 3), metadata: { name: "up", annotations } }];
   const { omitted, spec, warnings } = planRestore(claims, [backup(3)], {}, 8 * HOUR);
   expect({ omitted, spec }).toEqual({ omitted: [], spec: { backup: "b3", volumes: ["db"] } });

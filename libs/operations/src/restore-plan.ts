@@ -9,7 +9,7 @@ import {
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import {
-  UNSAVED_FOLDER,
+  READ_ONLY_CLAIM,
   VOLUME_ANNOTATIONS,
   type VolumeSnapshot,
   describeBackupAge,
@@ -23,11 +23,11 @@ const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
 export const folderOf = ({ metadata }: PersistentVolumeClaim): string | undefined =>
   metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
-/** Such a folder may still be in the backups from before it became read-only, or was excluded. */
-const isLeftAlone = ({ metadata }: PersistentVolumeClaim): boolean => metadata.annotations?.[UNSAVED_FOLDER] === "true";
+/** Whether the claim is a read-only folder. No restore replaces that, although earlier backups may have it. */
+const isReadOnly = ({ metadata }: PersistentVolumeClaim): boolean => metadata.annotations?.[READ_ONLY_CLAIM] === "true";
 
 const isSaved = (claim: PersistentVolumeClaim): boolean =>
-  folderOf(claim) === undefined || (snapshotsOfClaim(claim).length > 0 && !isLeftAlone(claim));
+  folderOf(claim) === undefined || (snapshotsOfClaim(claim).length > 0 && !isReadOnly(claim));
 
 /** Leaves out the folders of a service that have no backups, such as read-only ones. */
 export function savedClaims(claims: readonly PersistentVolumeClaim[]): readonly PersistentVolumeClaim[] {
@@ -76,7 +76,7 @@ export function selectSet(
     });
   };
   const candidates = claims.filter((one) =>
-    named.length > 0 ? named.includes(nameOf(one)) : listOf(one).length > 0 && !isLeftAlone(one),
+    named.length > 0 ? named.includes(nameOf(one)) : listOf(one).length > 0 && !isReadOnly(one),
   );
   const lists = candidates.map(listOf);
   const anchor = backup
@@ -154,7 +154,7 @@ export function planRestore(
   const volumes = set.volumes.map(({ claim }) => nameOf(claim));
   const skipped = wanted.volumes?.length ? [] : savedVolumes(backups, set).filter((name) => !volumes.includes(name));
   const omissions = skipped.map((name) => `volume ${name} is in the backup, but is not restored`);
-  const omitted = skipped.filter((name) => !claims.some((one) => nameOf(one) === name && isLeftAlone(one)));
+  const omitted = skipped.filter((name) => !claims.some((one) => nameOf(one) === name && isReadOnly(one)));
   return {
     spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
     consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day. If a node runs short of disk space, the undo ends earlier.`,

@@ -43,6 +43,17 @@ it.each<[string, Folder, [string | null, string]?]>([
   expect(writes.map(({ body }) => body)).toEqual(changed ? [{ metadata: changed }] : []);
 });
 
+it("keeps saving a folder that becomes read-only, while its old writer runs", async () => {
+  const metadata = { name: "pv", annotations: { [BACKUP_FOLDER]: "true" }, labels: { [HOSTNAME_LABEL]: "a" } };
+  const persistentvolumes = [{ metadata, spec: { hostPath: { path: "/a" }, claimRef } }];
+  const { api, writes } = fakeApi({ persistentvolumes, nodes: [node("a")] });
+  const volumes = [{ claim: "files", folder: {} }] as unknown as Conversion["volumes"];
+  await markSavedFolders(api, { name: "shop", objects: [], volumes }, ["pv"]);
+  expect(writes).toEqual([]);
+  await markSavedFolders(api, { name: "shop", objects: [], volumes });
+  expect(writes).toHaveLength(1);
+});
+
 it("marks no folder for a caller who may read neither volumes nor nodes", async () => {
   const { api, writes } = fakeApi({ persistentvolumes: "Forbidden", nodes: "Forbidden" });
   const volumes = [{ claim: "files", folder: {} }] as unknown as Conversion["volumes"];

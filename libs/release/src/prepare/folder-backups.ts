@@ -13,10 +13,14 @@ import type { Conversion } from "@trireme/compose";
 import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/contracts";
 import { writtenBy } from "../deletions.ts";
 
-/** Includes the folders that a service can write, and shared volumes, in the backups. Needs an administrator's rights. */
+/**
+ * Includes the folders that a service can write, and shared volumes, in the backups. `stillWritten` names the
+ * PersistentVolumes whose old writers stay if the release fails. Needs an administrator's rights.
+ */
 export async function markSavedFolders(
   api: Api,
   { name, objects, volumes }: Pick<Conversion, "name" | "objects" | "volumes">,
+  stillWritten: readonly string[] = [],
 ): Promise<void> {
   const folders = volumes.flatMap(({ claim, folder }) => (folder ? claim : []));
   if (folders.length === 0) return;
@@ -33,7 +37,7 @@ export async function markSavedFolders(
     if (spec.hostPath === undefined || namespace !== name || !folders.includes(claim) || mark === "false") continue;
     // Back up a borrowed volume here too: the backups of its owner end if that project is deleted.
     const isBorrowed = volumes.some((one) => one.claim === claim && one.folder?.isBorrowed);
-    const wanted = written.includes(claim) || isBorrowed ? "true" : undefined;
+    const wanted = written.includes(claim) || stillWritten.includes(metadata.name) || isBorrowed ? "true" : undefined;
     // The nodes of a local cluster all see the folder, and the volume controller later selects that of its writer.
     const saver = !wanted || spec.nodeAffinity || ready.includes(node ?? "") ? node : (ready[0] ?? node);
     if (wanted === mark && saver === node) continue;

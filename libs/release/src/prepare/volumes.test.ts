@@ -3,6 +3,7 @@ import { HOSTNAME_LABEL, type PersistentVolumeClaim } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Conversion, Storage } from "@trireme/compose";
 import {
+  BACKUP_FOLDER,
   ENFORCE_LABEL,
   EXCLUSIVE_FOLDER,
   PART_OF_LABEL,
@@ -85,7 +86,9 @@ it("makes a folder read-only at once, or after the release that replaces its wri
   expect(await create(reading, stored)).toEqual({ bodies: [patch], notes: [], readOnly: [] });
   const deployments = [objectOf("Deployment", "web", { template: { spec: mounting("files") } })];
   const notes = ["/a stays writable until web mounts it read-only"];
-  expect(await create(reading, { ...stored, deployments })).toEqual({ bodies: [], notes, readOnly: ["/a"] });
+  // The writer stays if the release fails, and so the folder must stay in the backups.
+  const bodies = [{ metadata: { annotations: { [BACKUP_FOLDER]: "true" }, labels: {} } }];
+  expect(await create(reading, { ...stored, deployments })).toEqual({ bodies, notes, readOnly: ["/a"] });
 });
 
 it.each([

@@ -46,7 +46,7 @@ export async function createVolumes(
   await createNfsVolumes(api, own);
   await create("PersistentVolumeClaim");
   // A service that is not applied may be the one that writes a folder.
-  await markSavedFolders(api, { ...own, objects: version.objects });
+  await markSavedFolders(api, { ...own, objects: version.objects }, readOnly);
   return readOnly;
 }
 

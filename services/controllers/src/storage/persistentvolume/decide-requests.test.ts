@@ -459,11 +459,11 @@ describe("a failover", () => {
   });
 });
 
-it("shows on the claim of a folder that backups no longer save it", () => {
-  const world = new World().asFolder("a").annotate({ [x.VOLUME_ANNOTATIONS.folder]: "/home/data" });
-  const markWith = (saved: string | undefined): string | undefined => {
-    world.volumes["a"] = withAnnotations(world.volumes["a"]!, { [x.BACKUP_FOLDER]: saved });
-    return world.run().claims["a"]!.metadata.annotations?.[x.UNSAVED_FOLDER];
+it("shows on the claim of a folder whether it is read-only", () => {
+  const world = new World().asFolder("a");
+  const markWith = (isReadOnly: string | undefined): string | undefined => {
+    world.volumes["a"] = withAnnotations(world.volumes["a"]!, { [x.READ_ONLY_FOLDER]: isReadOnly });
+    return world.run().claims["a"]!.metadata.annotations?.[x.READ_ONLY_CLAIM];
   };
-  expect([undefined, "true", "false"].map(markWith)).toEqual(["true", undefined, "true"]);
+  expect([undefined, "true", undefined].map(markWith)).toEqual([undefined, "true", undefined]);
 });

@@ -13,10 +13,9 @@ import {
   NO_REQUEST,
   type ReplaceRequest,
   type Replacement,
-  UNSAVED_FOLDER,
+  READ_ONLY_CLAIM,
   USED_BYTES,
-  VOLUME_ANNOTATIONS,
-  savedFolderOf,
+  isReadOnlyFolder,
   VOLUME_HAS_DATA,
   activeReplacementOf,
   conflictCommand,
@@ -166,10 +165,9 @@ function end({ claim, pods }: ClaimObserved, request: ReplaceRequest, isDone: bo
 /** Shows facts of the volume on its claim, for users who cannot read the volume. */
 function describeVolume(claim: PersistentVolumeClaim, volume: PersistentVolume): Step | undefined {
   const { annotations = {} } = claim.metadata;
-  const isUnsaved = VOLUME_ANNOTATIONS.folder in annotations && savedFolderOf(volume) === undefined;
   const facts = {
     [USED_BYTES]: volume.metadata.annotations?.[USED_BYTES],
-    [UNSAVED_FOLDER]: isUnsaved ? "true" : undefined,
+    [READ_ONLY_CLAIM]: isReadOnlyFolder(volume) ? "true" : undefined,
   };
   const isCurrent = Object.entries(facts).every(([key, value]) => annotations[key] === value);
   return isCurrent ? undefined : annotateClaim(claim, facts);

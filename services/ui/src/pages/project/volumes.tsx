@@ -168,7 +168,7 @@ function Restore({ claim, claims, snapshot, onClose }: VolumeProps & { snapshot:
       title={`Restore ${listed(names)}`}
       verb="Restore"
       command={command("tri", ...words, snapshot.id, "-n", namespace)}
-      unless={names.length === 0 && "The snapshot no longer exists."}
+      unless={!names.includes(name) && "The snapshot no longer exists, or the volume is a read-only folder."}
       meanwhile="The restore is running. It continues if you close the page."
       run={async (api, print) => {
         await restoreProject(api, namespace, plan.spec, print);
