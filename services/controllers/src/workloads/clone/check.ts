@@ -85,21 +85,20 @@ export async function checkSites(
   const list = async (resource: ResourceRef, namespace: string) =>
     (await client.resource<KubeObject>(resource, namespace).list()).items;
   const entrances = [...(await list(INGRESSES, project)), ...(await list(SERVICES, project))];
-  const copies = new Map(((await list(PODS, copy)) as Pod[]).map((pod) => [serviceOf(pod), pod]));
-  // The copy may run an older revision with another `site_check`. Both sides must get the same request.
-  const withCheckOfCopy = (pod: Pod): Pod => {
-    const check = (copies.get(serviceOf(pod)) ?? pod).metadata.annotations?.[HEALTH_PROBE] ?? "";
-    return {
-      ...pod,
-      metadata: { ...pod.metadata, annotations: { ...pod.metadata.annotations, [HEALTH_PROBE]: check } },
-    };
+  const lacksCheck = ({ metadata }: Pod): boolean => metadata.annotations?.[HEALTH_PROBE] === undefined;
+  const unchecked = ((await list(PODS, copy)) as Pod[]).filter(lacksCheck).map(serviceOf);
+  // The copy may run a revision from before a `site_check`. Its default page must not be compared with that check.
+  const asInCopy = (pod: Pod): Pod => {
+    if (!unchecked.includes(serviceOf(pod))) return pod;
+    const { [HEALTH_PROBE]: _, ...annotations } = pod.metadata.annotations ?? {};
+    return { ...pod, metadata: { ...pod.metadata, annotations } };
   };
   const visitIn = async (namespace: string, prefix = ""): Promise<Visit[]> => {
     const sites = sitesOf(entrances, await list(SERVICES, namespace)).map((one) => ({
       ...one,
       host: prefix + one.host,
     }));
-    const pods = ((await list(PODS, namespace)) as Pod[]).filter(isPodReady).map(withCheckOfCopy);
+    const pods = ((await list(PODS, namespace)) as Pod[]).filter(isPodReady).map(asInCopy);
     return visitAll(oldestProbes(sites, pods), sites, sender(client, REQUEST_MS));
   };
   const working = (await visitIn(project)).filter(({ grade }) => grade > GRADE.error);
