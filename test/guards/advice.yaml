@@ -69,6 +69,6 @@ services/cli/src/projects/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts
   tri volume import: test/e2e/compose/transfer.test.ts
 libs/release/src/plan.ts:
-  tri up --volumes: null
+  tri delete volume: null
 services/cli/src/projects/project/move-out.ts:
   tri volume export: test/e2e/compose/transfer.test.ts

@@ -154,7 +154,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[], slic
     ),
     ...sentence("Not in this file", (conversion && spec.skipServices) ?? [], "These services are kept."),
     ...sentence("Not in this version", removed, "These services are deleted."),
-    ...sentence("Unused volumes", claimNames(unused), "They are kept; `tri up --volumes` deletes them."),
+    ...sentence("Unused volumes", claimNames(unused), "They are kept; `tri delete volume` deletes them."),
     ...sentence(
       "New volumes",
       claimNames(created),

@@ -53,7 +53,7 @@ export function delaysStop(pod: Pod): boolean {
 
 const keyOf = ({ object: { kind, metadata } }: Held): string => `${metadata.namespace}/${kind}/${metadata.name}`;
 
-/** Returns those of `all` that a workload depends on. */
+/** Returns the workloads in `all` that a workload depends on. */
 function dependenciesAmong<T extends Held>({ object }: Held, all: readonly T[]): T[] {
   const text = podTemplateOf(object)?.metadata?.annotations?.[DEPENDS_ON] ?? "";
   const names = new Set((parseDependencies(text) ?? []).map(({ service }) => service));

@@ -181,6 +181,7 @@ async function expectWhole(): Promise<void> {
     const { health } = JSON.parse(await tri(next, "status -o json"));
     // The machines share their cores with other tests.
     expect(health.problems.filter(({ id }: Any) => !id.startsWith("cpu/"))).toEqual([]);
+    expect(health.state).not.toBe("Starting");
   });
 }
 

@@ -193,7 +193,7 @@ it("refuses standbys without nodes for them, and rolls back a release that fails
 
 it("adopts a database with data, and sends commands to its primary", TIMEOUT, async () => {
   await each(async (db) => {
-    expect(await db.with(2, "tri plan || true")).toMatch(/standbys none -> 2[^]*writes pause/);
+    expect(await db.with(2, "tri plan || true")).toMatch(/standbys none -> 2[^]*it is down meanwhile/);
     await db.sh("tri apply");
     await db.primary();
     await db.isWhole();

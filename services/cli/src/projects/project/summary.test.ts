@@ -183,7 +183,7 @@ it.each([
 it.each([
   [0, 2, "standbys none -> 2", "restarts with its data; it is down meanwhile, and then 2 standbys copy"],
   [2, 3, "standbys 2 -> 3", "restarts with the data of its primary; it is down meanwhile, and then 3"],
-  [2, 0, "standbys 2 -> none", "restarts as one database with the data of its primary; writes pause"],
+  [2, 0, "standbys 2 -> none", "restarts as one database with the data of its primary; it is down"],
   [2, 2, "command changed", "restarts its standbys, and then switches over; writes pause"],
 ])("says what happens from %d to %d standbys", (from, to, change, effect) => {
   const file = (standbys: number, command = "postgres") => `services:
