@@ -227,7 +227,7 @@ export const SERVICE = object({
     site_check: honoured("the host, the path and the status that show that its site answers"),
     ready_port: honoured("the port that shows readiness"),
     backup: honoured("commands around each backup, and for its verification", object(all("before after check", words))),
-    host_access: honoured("false forbids access to the node"),
+    host_access: honoured("false drops host namespaces, devices and system paths"),
   }),
   logging: ignored("the nodes store and rotate logs"),
   attach: ignored("logs are only shown on request"),
