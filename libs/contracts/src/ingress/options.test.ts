@@ -60,3 +60,9 @@ it("closes the paths of an Ingress with users", () => {
   const { routes, targets } = planIngresses([closed!], () => ({ spec: { ports: [{ port: 80 }] } }) as Service);
   expect([routes[0]?.path, targets[0]?.backend, closedIngress(open)]).toEqual(["/admin", undefined, undefined]);
 });
+
+it("reports that Traefik's middlewares have no effect", () => {
+  const key = "traefik.ingress.kubernetes.io/router.middlewares";
+  const { ignored, isUnsafe } = parseIngressOptions({ [key]: "shop-auth@kubernetescrd" });
+  expect({ ignored, isUnsafe }).toEqual({ ignored: [`${key} is not supported`], isUnsafe: false });
+});

@@ -303,6 +303,8 @@ const NEEDS_AUTH_URL = /^auth-(?:cache-|keepalive|method|response-headers|signin
 const AUTH_DIRECTIVE = /\bauth_(?:basic|request)\s/;
 /** Annotation prefixes of ingress controllers that use these names. */
 const CONTROLLERS = /(?:ingress\.kubernetes\.io|nginx\.org|haproxy\.org|haproxy-ingress\.github\.io)\//;
+/** Names objects that may or may not restrict access, so it is reported, and the Ingress is served. */
+const TRAEFIK_MIDDLEWARES = "traefik.ingress.kubernetes.io/router.middlewares";
 
 export interface ParsedOptions {
   readonly options: IngressOptions;
@@ -332,7 +334,7 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
     const name = key.slice(key.indexOf("/") + 1);
     const parsers = key.startsWith(NGINX_PREFIX) ? PARSERS : key.startsWith(PROXY_PREFIX) ? PROXY_PARSERS : undefined;
     const restricts = isRestriction(key, text);
-    if (parsers === undefined && !restricts) continue;
+    if (parsers === undefined && !restricts && key !== TRAEFIK_MIDDLEWARES) continue;
     const parse = parsers && Object.hasOwn(parsers, name) ? parsers[name] : undefined;
     const found = parse?.(text.trim());
     options = { ...options, ...found };
