@@ -32,7 +32,7 @@ import {
   shownSource,
 } from "../volumes/endpoints.ts";
 import { digestFolder, isMissing, surveyFolder } from "../volumes/folder.ts";
-import { checkMountedFiles, compareWithCopy, shown } from "../volumes/local-changes.ts";
+import { checkMountedFiles, checksumsOf, compareWithCopy, shown } from "../volumes/local-changes.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
 import { annotate, checkUnused, copyEach, fillVolume, importVolume, usersOf } from "../volumes/transfer.ts";
 
@@ -350,18 +350,14 @@ export async function fillVolumes(
  * Records the folders that a move has copied, so that the next apply notices an edit. That is not possible in its plan,
  * since Docker's containers then still write to them.
  */
-export async function recordMovedFolders(
-  fills: readonly Fill[],
-  { folders, volumes }: Conversion,
-  progress: Progress,
-): Promise<void> {
+export async function recordMovedFolders(fills: readonly Fill[], { folders, volumes }: Conversion): Promise<void> {
   const files = confinedFiles(folders);
   for (const { claim, source } of fills) {
     const volume = volumes.find((one) => one.claim === claim.name);
     const folder = source?.docker && !volume?.keepsFiles && folderOf({ volume });
     if (!folder) continue;
-    const digest = await compareWithCopy({ claim, folder, copied: undefined, files }, { isApply: true, progress });
-    if (digest !== undefined) await annotate(claim, { [IMPORT_FINGERPRINT]: digest });
+    const sums = await checksumsOf({ folder, files });
+    if (sums !== undefined) await annotate(claim, { [IMPORT_FINGERPRINT]: sums.digest });
   }
 }
 

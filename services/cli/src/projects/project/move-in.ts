@@ -116,7 +116,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const returning = printable(namesOf(old.filter(returnsAtBoot)).join(" "));
   if (returning !== "")
     progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);
-  await interruptible("the move is complete", () => recordMovedFolders(fills, plan.conversion!, progress));
+  await interruptible("the move is complete", () => recordMovedFolders(fills, plan.conversion!));
 }
 
 /** Returns the containers of a project. Throws if none runs: another command may have moved it, and has newer data. */

@@ -49,9 +49,10 @@ export function checkMountedFiles({ difference, keepsFiles, mounts }: ProjectVol
 export async function compareWithCopy(copy: Copy, options: Options): Promise<string | undefined> {
   const { claim, copied, folder } = copy;
   const sums = await checksumsOf(copy);
+  if (sums === undefined || sums.count === 0) return undefined;
   // A copy of 0.5.0, or one that was read-only, has recorded the fingerprint.
-  if (sums === undefined || copied === undefined || [sums.digest, sums.fingerprint].includes(copied))
-    return options.isApply ? sums?.digest : undefined;
+  if (copied === undefined || [sums.digest, sums.fingerprint].includes(copied))
+    return options.isApply ? sums.digest : undefined;
   const command = statSync(folder).isDirectory()
     ? sh`tri volume import ${claim.name} ${shown(folder)}`
     : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${claim.name} -`;
@@ -78,11 +79,12 @@ export async function recordImport(claim: ClaimRef, digest: string): Promise<voi
   await annotate(claim, { [IMPORT_FINGERPRINT]: digest });
 }
 
-/** Returns undefined for a folder that is missing, empty or unreadable. */
-async function checksumsOf({ files, folder }: Copy) {
+/** Measures a folder, and returns its checksums. Returns undefined if it is missing or unreadable. */
+export async function checksumsOf({ files, folder }: Pick<Copy, "files" | "folder">) {
   try {
-    const survey = isMissing(folder) ? undefined : surveyFolder(folder, files);
-    return survey?.count ? { fingerprint: survey.fingerprint, digest: await digestFolder(folder, files) } : undefined;
+    return isMissing(folder)
+      ? undefined
+      : { ...surveyFolder(folder, files), digest: await digestFolder(folder, files) };
   } catch (thrown) {
     // Such a folder has the data of a container, and could not be deployed in any case.
     if (thrown instanceof CliError) return undefined;
