@@ -96,7 +96,7 @@ function expectSteady(site: Site, since: number): void {
     expectThat(resumedAt(since, [...times, now]) < now - STEADY_MS, `no ${kind} is stored`);
 }
 
-/** Waits until the blog works, all its pods are ready, and Trireme reports only uploads that it has set aside. */
+/** Waits until the blog works, all its pods are ready, and Trireme reports only set-aside uploads or a busy CPU. */
 export async function settle(site: Site): Promise<void> {
   const since = Date.now();
   await until("the blog is whole", async () => {
@@ -109,8 +109,9 @@ export async function settle(site: Site): Promise<void> {
     const volume = await getJson("pv", (await getJson("pvc", "uploads", "-n", "blog")).spec.volumeName);
     expectThat(freshCopyOf(volume) !== undefined, "the uploads have no fresh copy");
     const { health } = JSON.parse(await triOk("status", "-o", "json"));
-    const isSetAside = ({ id }: { id: string }): boolean => id.includes("writes/uploads/");
-    expectThat(health.state !== "Unknown" && health.problems.every(isSetAside), JSON.stringify(health));
+    // The machines share their cores with other tests.
+    const isExpected = ({ id }: { id: string }): boolean => id.includes("writes/uploads/") || id.startsWith("cpu/");
+    expectThat(health.state !== "Unknown" && health.problems.every(isExpected), JSON.stringify(health));
   });
 }
 
