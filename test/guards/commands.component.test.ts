@@ -136,7 +136,7 @@ describe("apply", () => {
   it("advises a command that deletes an unused volume of this project, from any folder", async () => {
     await applyData();
     const [command] = /tri delete volume data -p \S+(?=` deletes it)/.exec(await apply(""))!;
-    enter("elsewhere");
+    enter("other-folder");
     await run(command);
     expect(await names()).toEqual([]);
   });

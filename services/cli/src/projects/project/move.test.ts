@@ -67,7 +67,7 @@ function clientWith(annotations: object): never {
 }
 
 function enter(confirm: () => void, { volumes = [], ...more }: Record<string, unknown> = {}): Promise<void> {
-  const plan = { version: { name: "shop", objects: [WEB] }, conversion: { volumes } };
+  const plan = { version: { name: "shop", objects: [WEB] }, conversion: { folders: [], volumes } };
   const steps = { checkLock, checkPorts: vi.fn(), release };
   return moveIn(clientWith({}), {
     plan,
