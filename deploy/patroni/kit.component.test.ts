@@ -238,6 +238,31 @@ it("needs the votes of a reopened election, unless its record names the member a
   expect(found).toEqual(["db-0", "", "db-1"]);
 });
 
+it("needs votes for a former primary whose successor has failed before it has recorded its role", () => {
+  const found = elect(`
+renew("db-1")
+former = Standby("db-0", 100)
+print(former.cycle())
+other = Standby("db-2", 200, timeline=2)
+print(other.cycle(), former.cycle())
+other.position, other.timeline = 100, 1
+other.cycle()
+print(former.cycle())`);
+  expect(found).toEqual(["False", "True False", "True"]);
+});
+
+it("lets a primary that still runs take the lock again only if no other member has held it", () => {
+  const found = elect(`
+primary = Standby("db-0", 100)
+primary.is_primary, primary.get_primary_timeline = lambda: True, lambda: 1
+for holder in ("db-0", "db-1"):
+    renew(holder)
+    primary.is_expired = True
+    primary.ha.load_cluster_from_dcs()
+    print(primary.ha.is_healthiest_node())`);
+  expect(found).toEqual(["True", "False"]);
+});
+
 it("replaces the files with a copy, which counts only once it has succeeded", () => {
   sh("mkdir -p $PGDATA/old");
   const output = python(`

@@ -30,6 +30,10 @@ CONNECT_SECONDS = 0.3
 # For this long after the lock has become free, a candidate collects the votes in short cycles.
 HURRY_SECONDS = 5
 SHORT_CYCLE_SECONDS = 0.2
+# As positions in the WAL. Patroni ignores 0, takes a lower position than its own as a vote, and defers to a higher one.
+NO_VOTE, VOTE, AHEAD = 0, 1, 2**64
+# The apiserver writes this annotation of the lock whenever a member takes the lock.
+LAST_HOLDER = "trireme.dev/last-holder"
 
 # The startup process has this wait event only after it has ended the receiver, and has replayed all WAL on the disk.
 # pg_stat_wal_receiver would not show a receiver that still connects.
@@ -45,6 +49,13 @@ def lock_record(ha):
 
 def is_revoked(ha):
     return lock_record(ha) == ha.revoked_record
+
+
+def has_successor(ha):
+    """Whether another member has held the lock last. Patroni records a new primary only a cycle after its promotion."""
+    lock = ha.dcs._kinds.get(ha.dcs.leader_path)
+    holder = lock and (lock.metadata.annotations or {}).get(LAST_HOLDER)
+    return holder not in (None, ha.state_handler.name)
 
 
 @override(Ha)
@@ -85,12 +96,21 @@ def __call__(original, self, member, method="GET", *args, **kwargs):
 def is_healthiest_node(original, self):
     """Runs while the lock is free. Patroni would stop receiving only after it has lost the election."""
     if self.state_handler.is_primary():
-        return original(self)
+        return not has_successor(self) and original(self)
     self.revoked_record = lock_record(self)
     self.follow("", "", refresh=False)
     # The cached position is from before the receiver stopped.
     self.state_handler.reset_cluster_info_state(None)
-    return self.vote is not None and original(self)
+    return self.vote is not None and original(self) and not lacks_votes_as_former_primary(self)
+
+
+def lacks_votes_as_former_primary(ha):
+    """Patroni asks for no votes if the quorum names the candidate as the primary, even if a successor has committed."""
+    sync = ha.cluster.sync
+    if not sync.leader_matches(ha.state_handler.name) or not has_successor(ha):
+        return False
+    voters = [one for one in ha.cluster.members if sync.matches(one.name)]
+    return sum(status.wal_position == VOTE for status in ha.fetch_nodes_statuses(voters)) < sync.quorum
 
 
 @override(Ha)
@@ -158,12 +178,11 @@ def fetch_nodes_statuses(original, self, members):
     own = postgresql.replica_cached_timeline(None) or 0
 
     def position(status):
-        """Patroni defers to a higher position than its own, takes a lower one as a vote, and ignores 0."""
         if not status.timeline or not status.wal_position:
-            return 0
+            return NO_VOTE
         if status.timeline > own or (status.timeline == own and status.wal_position > postgresql.last_operation()):
-            return 2**64
-        return 1 if has_voted(status, self.revoked_record) else 0
+            return AHEAD
+        return VOTE if has_voted(status, self.revoked_record) else NO_VOTE
 
     return [status._replace(wal_position=position(status)) for status in statuses]
 

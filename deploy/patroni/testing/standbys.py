@@ -13,7 +13,7 @@ from patroni.ha import Ha
 member.logging.disable()
 CONFIG = ClusterConfig.from_node(1, json.dumps(member.SHARED))
 # The state in the API. The primary db-0 does not respond, and either standby may acknowledge its commits.
-store = Fake(lock={"leader": "db-0", "renewTime": 0}, failover=None,
+store = Fake(lock={"leader": "db-0", "renewTime": 0}, last_holder="db-0", failover=None,
              sync={"leader": "db-0", "sync_standby": "db-1,db-2", "quorum": "1"})
 running = {}
 clock = Fake(now=time.time())
@@ -27,7 +27,7 @@ def ignore(*_):
 
 
 def renew(holder="db-0"):
-    store.lock = {"leader": holder, "renewTime": store.lock["renewTime"] + 1}
+    store.lock, store.last_holder = {"leader": holder, "renewTime": store.lock["renewTime"] + 1}, holder
 
 
 def request_candidate(name):
@@ -51,7 +51,7 @@ class Standby:
         self.config = Fake(check_recovery_conf=lambda leader: ((leader and leader.name) != self.source, False))
         self.connection_pool = Fake(conn_kwargs={"name": name})
         dcs = Fake(failsafe=None, ttl=25, cluster=None, last_seen=0, get_cluster=self.read,
-                   acquire_leader_lock=self.acquire, _leader_observed_record=store.lock)
+                   acquire_leader_lock=self.acquire, _leader_observed_record=store.lock, leader_path="lock")
         self.patroni = Fake(postgresql=self, dcs=dcs, watchdog=Fake(is_healthy=True), request=respond,
                             nofailover=False, nostream=False, replicatefrom=None, failover_priority=1)
         self.ha = self.patroni.ha = Ha(self.patroni)
@@ -68,6 +68,8 @@ class Standby:
 
     def read(self):
         self.patroni.dcs._leader_observed_record = store.lock
+        annotations = {"trireme.dev/last-holder": store.last_holder}
+        self.patroni.dcs._kinds = {"lock": Fake(metadata=Fake(annotations=annotations))}
         members = [Member(1, name, None, {"api_url": name}) for name in running]
         leader = None if self.is_expired else Leader(1, None, Member(1, store.lock["leader"], None, {}))
         sync = SyncState.from_node(1, store.sync)
