@@ -18,7 +18,11 @@ const SHARED_DISK = {
 
 /** Removes a node whose record and Node object are gone already. */
 function removeAgain(force: boolean, pods: object[], volume: object = SHARED_DISK) {
-  const items: Record<string, object[]> = { pods, persistentvolumes: [volume] };
+  const items: Record<string, object[]> = {
+    pods,
+    persistentvolumes: [volume],
+    nodes: [{ metadata: { name: "other" } }],
+  };
   const missing = (name: string) => Promise.reject(new TriremeError("NotFound", name));
   const resource = ({ resource: kind }: { resource: string }) => {
     return { get: missing, patch: missing, delete: missing, list: async () => ({ items: items[kind] ?? [] }) };
@@ -41,9 +45,23 @@ it("gives up the volume of a machine that cannot be drained only with --force", 
   expect(await removeAgain(true, [WRITER], OWN_DISK)).toEqual([]);
 });
 
+function withStandbys(home: string, ...members: object[]) {
+  const metadata = { name: "disk", labels: { [HOSTNAME_LABEL]: home } };
+  return { ...OWN_DISK, metadata, status: { phase: "Bound", data: { copies: { standbys: { members } } } } };
+}
+
+it.each([
+  ["a standby that has never caught up", withStandbys("lost", { node: "other" })],
+  ["a standby on a removed node", withStandbys("lost", { node: "removed", hasCopy: true })],
+  ["a primary on a removed node", withStandbys("removed", { node: "lost", hasCopy: true })],
+])("does not count on %s", async (_, volume) => {
+  await expect(removeAgain(false, [WRITER], volume)).rejects.toThrow("it has the data of: shop/data");
+});
+
 it.each([
   ["a read-only folder", { metadata: { ...OWN_DISK.metadata, annotations: { [READ_ONLY_FOLDER]: "true" } } }],
-  ["a database with standbys", { status: { phase: "Bound", data: { copies: { standbys: { members: [] } } } } }],
+  ["a primary whose standby has the data", withStandbys("lost", { node: "other", hasCopy: true })],
+  ["a standby whose primary is elsewhere", withStandbys("other", { node: "lost", hasCopy: true })],
 ])("needs no --force for %s", async (_, change) => {
   expect(await removeAgain(false, [WRITER], { ...OWN_DISK, ...change })).toEqual([]);
 });

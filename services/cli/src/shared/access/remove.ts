@@ -10,7 +10,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
-import { claimKeyOf, generationOf, homeOf, isPinned, isReadOnlyFolder } from "@trireme/contracts";
+import { claimKeyOf, homeOf, isPinned, isReadOnlyFolder, standbyNodesOf } from "@trireme/contracts";
 import { drainNode, handOver, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
 import { apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
@@ -150,13 +150,17 @@ async function drain({ client }: Access, node: string): Promise<void> {
   }
 }
 
-/** Throws if a volume has its data only on the node, whose disk is usually erased next. */
+/** Throws if the node has the last complete copy of a volume, since its disk is usually erased next. */
 async function checkNoVolumes(client: Access["client"], node: string): Promise<void> {
   const { items } = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).list();
+  const { items: nodes } = await client.resource<Node>(NODES).list();
+  const others = new Set(nodes.map(({ metadata }) => metadata.name)).difference(new Set([node]));
+  const isOnlyHere = (volume: PersistentVolume): boolean => {
+    const places = [homeOf(volume), ...standbyNodesOf(volume)];
+    return places.includes(node) && !places.some((one) => others.has(one));
+  };
   const names = items
-    .filter((one) => one.status?.phase === "Bound" && isPinned(one) && !isReadOnlyFolder(one) && homeOf(one) === node)
-    // A standby has the data too, and the budget of its database guards the drain.
-    .filter((one) => generationOf(one) === undefined)
+    .filter((one) => one.status?.phase === "Bound" && isPinned(one) && !isReadOnlyFolder(one) && isOnlyHere(one))
     .map(claimKeyOf);
   if (names.length === 0) return;
   throw new TriremeError("Conflict", `${node} is not removed, since it has the data of: ${names.join(", ")}`, {
