@@ -26,7 +26,7 @@ interface Options {
 interface Copy {
   readonly claim: Pick<ClaimRef, "name" | "namespace">;
   readonly folder: string;
-  /** The checksum that the claim records. A move of 0.5.0, and the import of another source, leave none. */
+  /** The checksum that the claim records. A missing folder, a move of 0.5.0 and the import of other data leave none. */
   readonly copied: string | undefined;
   readonly files: ProjectFiles;
 }
@@ -50,6 +50,10 @@ export async function compareWithCopy(copy: Copy, options: Options): Promise<str
   const { claim, copied, folder } = copy;
   const sums = await checksumsOf(copy);
   if (sums === undefined || sums.count === 0) return undefined;
+  if (copied === undefined) {
+    const problem = `${shown(folder)} is not copied, since volume ${claim.name} keeps its own data`;
+    options.progress.note(printable(`warning: ${problem}`));
+  }
   // A copy of 0.5.0, or one that was read-only, has recorded the fingerprint.
   if (copied === undefined || [sums.digest, sums.fingerprint].includes(copied))
     return options.isApply ? sums.digest : undefined;
