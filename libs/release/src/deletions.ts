@@ -60,10 +60,10 @@ const isAnonymous = ({ metadata }: KubeObject): boolean =>
 const isMoving = ({ metadata }: KubeObject): boolean => metadata.annotations?.[MOVE_STATE] !== undefined;
 
 /**
- * Whether `leaving` must be deleted before `arriving`, one of `all`, is applied. Otherwise it stays until the release
- * succeeds.
+ * Whether `leaving` must be deleted before `arriving` is applied. Otherwise it stays until the release succeeds.
+ * `workloads` has the names of all workloads that arrive; see {@link workloadNames}.
  */
-export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readonly KubeObject[] = []): boolean {
+export function conflicts(leaving: KubeObject, arriving: KubeObject, workloads?: ReadonlySet<string>): boolean {
   // A removed service keeps its NetworkPolicy until its pods have stopped.
   if (leaving.kind === "NetworkPolicy") return ownerOf(leaving) === undefined || ownerOf(leaving) === ownerOf(arriving);
   if (leaving.kind === "HorizontalPodAutoscaler") return true;
@@ -79,7 +79,11 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
   // A renamed database must stop before its successor opens the same volume.
   const stores = new Set(writtenBy(next));
   if (!writtenBy(old).some((store) => stores.has(store))) return false;
-  return !all.some((one) => one.metadata.name === leaving.metadata.name && podSpecOf(one));
+  return workloads?.has(leaving.metadata.name) !== true;
+}
+
+export function workloadNames(objects: readonly KubeObject[]): Set<string> {
+  return new Set(objects.filter((one) => podSpecOf(one)).map(({ metadata }) => metadata.name));
 }
 
 /** Whether the object claims a port of the nodes or a host name. */

@@ -35,6 +35,7 @@ import {
   serviceNames,
   keepsOldPods,
   undeclaredConflict,
+  workloadNames,
 } from "@trireme/release";
 import { checkedSites, lostSites, servesAny } from "./endpoints.ts";
 import { fail } from "./failure.ts";
@@ -245,7 +246,8 @@ function handedOver(planned: Planned, starting: readonly KubeObject[]): KubeObje
   const present = serviceNames(members.filter(isRolledOut));
   const added = starting.filter((one) => isRolledOut(one) && !present.includes(ownerOf(one) ?? ""));
   const leaving = removedMembers(planned, members).filter(isRolledOut);
-  const pairs = leaving.flatMap((old) => added.flatMap((next) => (conflicts(old, next, starting) ? [old, next] : [])));
+  const workloads = workloadNames(starting);
+  const pairs = leaving.flatMap((old) => added.flatMap((next) => (conflicts(old, next, workloads) ? [old, next] : [])));
   const names = serviceNames(pairs);
   return [...members, ...starting].filter((one) => names.includes(ownerOf(one) ?? ""));
 }
@@ -291,11 +293,12 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
   const deferred = deferredAmong([...(forms?.keys() ?? [])], planned, starting);
   const waits = (one: KubeObject): boolean =>
     isAmong(held, one) || (deferred.includes(idOf(one)) && forms?.get(idOf(one)) === undefined);
+  const workloads = workloadNames(arriving);
   // An old route serves until the switch, unless a pod needs its port of the node.
   const inTheWay = removedMembers(planned, members).filter((one) =>
     arriving.some(
       (other) =>
-        !waits(other) && !(deferred.includes(idOf(one)) && isEntrance(other)) && conflicts(one, other, arriving),
+        !waits(other) && !(deferred.includes(idOf(one)) && isEntrance(other)) && conflicts(one, other, workloads),
     ),
   );
   // A restricted path would be open until its new route is applied, so the old route stays until the verdict.
