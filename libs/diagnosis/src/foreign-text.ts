@@ -30,7 +30,7 @@ export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | undefin
 
 /** Returns the scheduler's message for people. Its part on preemption only repeats the cause before it. */
 export function schedulingCause(message: string): string {
-  return message.replace(/ preemption: .*/s, "").replaceAll(/\bpersistentvolumeclaim\b/gi, "volume");
+  return message.replace(/ preemption: .*/s, "").replaceAll(/\bpersistent ?volume(?:claim)?/gi, "volume");
 }
 
 /** Whether the message of the condition PodScheduled names a node without room for the pod. */
@@ -74,5 +74,7 @@ export function messageInFile({ message = "", reason }: Pick<Event, "message" | 
   if (reason === "BackoffLimitExceeded") return "The run has failed";
   if (reason === "DeadlineExceeded") return "The run was stopped";
   if (reason === "FailedScheduling") return schedulingCause(message);
+  if (reason === "FailedMount")
+    return message.replace(/^MountVolume\.\w+ failed for volume (\S+) :/, "Cannot mount $1:");
   return reason === "Unhealthy" ? message.replace(/^\w+ probe\b/, "Check") : message;
 }

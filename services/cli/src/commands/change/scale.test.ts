@@ -1,4 +1,5 @@
 import { DEPLOYMENTS } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import { NAME_LABEL, PART_OF_LABEL, TASK_MARKER } from "@trireme/contracts";
 import { expect, it, onTestFinished, vi } from "vitest";
 import type { Target } from "../../kubectl/objects/resolve.ts";
@@ -29,4 +30,14 @@ it.each([
   await scale({ client: { resource } } as unknown as Scope, { target, replicas }, []);
   expect(patches).toEqual(expected);
   expect(write.mock.calls.join()).toContain(text);
+});
+
+it("names the service, and no kind, if the cluster refuses", async () => {
+  const details = { kind: "deployments", name: "web" };
+  const refusal = new TriremeError("Forbidden", 'deployments.apps "web" is forbidden: why', { details, fix: "how" });
+  const resource = () => ({ list: async () => ({ items: [] }), patch: () => Promise.reject(refusal) });
+  const object = { metadata, spec: { template: { metadata: { annotations: TASK_MARKER } } } };
+  const change = { target: { resource: DEPLOYMENTS, object } as unknown as Target, replicas: 2 };
+  const thrown = await scale({ client: { resource } } as unknown as Scope, change, []).catch((error) => error);
+  expect(thrown.problems).toEqual([{ id: "policy-denied", message: "web is not scaled: why", fix: "how" }]);
 });

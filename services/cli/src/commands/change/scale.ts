@@ -9,6 +9,7 @@ import { isConverted } from "@trireme/compose";
 import { STOPPED, isComposeAutoscaler, isComposeService, scales } from "@trireme/contracts";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../shared/access/access.ts";
+import { problemsOf } from "../../shared/errors/classify.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import {
@@ -138,7 +139,11 @@ export async function scale(
   // The autoscaler removes replicas once the load allows it.
   if (own === undefined || ((target.object as Deployment).spec.replicas ?? 1) === 0) {
     const body = [...precondition, { op: "add", path: "/spec", value: { replicas } }];
-    await clientFor(scope.client, target).patch(name, { type: "json", subresource: "scale", body });
+    await clientFor(scope.client, target)
+      .patch(name, { type: "json", subresource: "scale", body })
+      .catch((thrown: unknown) => {
+        throw isComposeService(target.object) ? refusalInFile(thrown, name) : thrown;
+      });
   }
   if (own === undefined) printLine(isConverted(target) ? `${name}: scaled to ${replicas}` : `${nameOf(target)} scaled`);
   else printLine(`${name}: ${rangeText(replicas, own.spec.maxReplicas)}, until the next \`tri up\``);
@@ -147,6 +152,14 @@ export async function scale(
       `Warning: horizontalpodautoscaler/${metadata.name} controls the number of replicas and may change it again`,
     );
   }
+}
+
+/** Names the service instead of the kind of its workload, with which the API begins a refusal. */
+function refusalInFile(thrown: unknown, service: string): unknown {
+  const [problem] = problemsOf(thrown);
+  if (problem?.id !== "policy-denied") return thrown;
+  const message = problem.message.replace(/^\S+ "[^"]+" is forbidden:/, `${service} is not scaled:`);
+  return cliError(problem.id, message, { fix: problem.fix, cause: thrown });
 }
 
 function rangeText(min: number, max: number): string {

@@ -88,7 +88,7 @@ export function planCopy(planning: Planning): Plan {
   const { claims, clone, hasBackups, objects } = planning;
   const groups = groupsOf(objects, [...claims.keys()]);
   const lost = groups.flat().find((name) => claims.get(name)!.volume === undefined);
-  if (lost !== undefined) return refused(`claim ${lost} has lost its volume`);
+  if (lost !== undefined) return refused(`volume ${lost} has lost its data`);
   const volumeOf = (name: string): PersistentVolume => claims.get(name)!.volume!;
   const isShared = (name: string): boolean => isReadOnlyFolder(volumeOf(name));
   const isSaved = (name: string): boolean => !isShared(name) && (!hasBackups || isBackedUpKind(volumeOf(name)));

@@ -237,7 +237,7 @@ export class SnapshotStore {
       await rm(target, { recursive: true, force: true });
     }
     if (failures.all.length > 0) throw failures.error();
-    throw new TriremeError("NotFound", `claim ${search.owner.claim} has no snapshot "${id}". ${grantAdvice(volume)}`, {
+    throw new TriremeError("NotFound", `volume ${search.owner.claim} has no snapshot "${id}". ${grantAdvice(volume)}`, {
       reason: "NoSnapshot",
     });
   }

@@ -108,7 +108,7 @@ export class LocalPlugin implements VolumePlugin {
     const isTaken = users.length > 0 && !users.includes(pod.metadata.uid ?? "");
     const folder = { node, stamp, exists, isTaken };
     const problem = isManaged ? mountProblem(volume, pod, folder) : generationProblem(volume, pod);
-    if (problem) throw new TriremeError("Conflict", `claim ${volume.spec.claimRef?.name} is not ready: ${problem}`);
+    if (problem) throw new TriremeError("Conflict", `volume ${volume.spec.claimRef?.name} is not ready: ${problem}`);
     return stamp;
   }
 
