@@ -89,7 +89,8 @@ export class Site {
 
   /** Returns what the first machine that responds knows about a failure. */
   async diagnose(): Promise<string> {
-    const commands = `tri status --verbose; tri get pods -A -o wide; tri why; tri logs -p ${this.#name} --tail 30`;
+    const commands = `tri status --verbose; tri get pods -A -o wide; tri why
+      tri events -A --types warning --verbose; tri logs -p ${this.#name} --tail 30`;
     for (const node of this.#nodes) {
       const { stdout } = await node.run(commands);
       if (stdout !== "") return stdout;
