@@ -27,7 +27,13 @@
   test: deploy/patroni/kit.component.test.ts
   guards:
     - it: counts no vote of a standby that still receives
-      code: " if has_voted(status, self.revoked_record) else 0"
+      code: " if has_voted(status, self.revoked_record) else NO_VOTE"
+      without: ""
+    - it: needs votes for a former primary
+      code: " and not lacks_votes_as_former_primary(self)"
+      without: ""
+    - it: only if no other member has held it
+      code: "not has_successor(self) and "
       without: ""
     - it: its vote ends with that
       code: ' and vote["lock"] == record'

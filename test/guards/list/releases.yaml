@@ -55,7 +55,7 @@
       code: 'before.kind === "PersistentVolumeClaim"'
       without: "false"
     - it: only if it is in the way
-      code: "conflicts(one, other, arriving)"
+      code: "conflicts(one, other, workloads)"
       without: "true"
     - it: only the planned objects
       code: "release.obsolete?.includes(metadata.uid!)"

@@ -1,6 +1,5 @@
 /** The names of a project's objects in the terms of its compose file, for readers who do not know Kubernetes' kinds. */
 import { type Event, type KubeObject, MANIFEST_SERVICE, VOLUME_ANNOTATIONS, podTemplateOf } from "@trireme/api";
-import { standbysOwnerOf } from "../volumes/standbys.ts";
 import { isReleased } from "./converted.ts";
 import { NAME_LABEL } from "./depends-on.ts";
 import { isComposeService } from "./marker.ts";
@@ -22,10 +21,21 @@ const NOUNS: Readonly<Record<string, string>> = {
   PersistentVolumeClaim: "volume",
 };
 
+const STANDBYS_SUFFIX = "-standbys";
+
+/** Returns the name of the ServiceAccount, the Secret and the PodDisruptionBudget of a database with standbys. */
+export const standbysNameOf = (workload: string): string => `${workload}${STANDBYS_SUFFIX}`;
+
+/** Returns the database whose ServiceAccount or Secret the object is. The claim of the database owns both. */
+function databaseOf({ metadata: { name, ownerReferences = [] } }: KubeObject): string | undefined {
+  const isOfClaim = ownerReferences.some(({ kind }) => kind === "PersistentVolumeClaim");
+  return isOfClaim && name.endsWith(STANDBYS_SUFFIX) ? name.slice(0, -STANDBYS_SUFFIX.length) : undefined;
+}
+
 /** Whether an object comes from a compose file. Only pods, workloads and claims show that without managed fields. */
 export function isFromComposeFile(object: KubeObject): boolean {
   const { annotations = {} } = object.metadata;
-  if (isComposeService(object) || VOLUME_ANNOTATIONS.source in annotations || standbysOwnerOf(object)) return true;
+  if (isComposeService(object) || VOLUME_ANNOTATIONS.source in annotations || databaseOf(object)) return true;
   return isReleased(object) && !(MANIFEST_SERVICE in annotations);
 }
 
@@ -33,8 +43,8 @@ export function isFromComposeFile(object: KubeObject): boolean {
 export function nameInFile(object: KubeObject): string {
   const { kind = "", metadata } = object;
   if (metadata.annotations?.[MANIFEST_SERVICE] !== undefined) return `${kind}/${metadata.name}`;
-  const database = standbysOwnerOf(object);
-  if (database !== undefined) return `standbys of ${database}`;
+  const database = databaseOf(object);
+  if (database !== undefined) return `${kind === "Secret" ? "password" : "account"} of the standbys of ${database}`;
   const service = metadata.labels?.[NAME_LABEL];
   if (podTemplateOf(object) !== undefined) return service ?? metadata.name;
   if (service !== undefined && PARTS[kind] !== undefined) return `${PARTS[kind]} of ${service}`;

@@ -12,7 +12,7 @@ import {
   SEED,
   type Volume,
 } from "@trireme/api";
-import { standbysNameOf } from "./standbys.ts";
+import { standbysNameOf } from "../compose/file-names.ts";
 
 /**
  * The tag is the version of the contract between this file and the kit. It does not change with a release, so that an

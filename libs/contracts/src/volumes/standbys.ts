@@ -85,16 +85,6 @@ export const isMember = (pod: Pick<Pod, "metadata">): boolean => membershipOf(po
 /** A member of a database keeps Kubernetes' delays, so that a primary that keeps crashing loses its lock to a standby. */
 export const hasDockerBackoff = (pod: Pod): boolean => isComposeService(pod) && !isMember(pod);
 
-/** Returns the name of the members' ServiceAccount, Secret and PodDisruptionBudget. */
-export const standbysNameOf = (workload: string): string => `${workload}-standbys`;
-
-/** Returns the workload if the object is the ServiceAccount or the Secret of its members, which their claim owns. */
-export function standbysOwnerOf({ metadata: { name, ownerReferences = [] } }: KubeObject): string | undefined {
-  const suffix = standbysNameOf("");
-  const isOfClaim = ownerReferences.some(({ kind }) => kind === "PersistentVolumeClaim");
-  return isOfClaim && name.endsWith(suffix) ? name.slice(0, -suffix.length) : undefined;
-}
-
 /** Returns Patroni's scope, which is also the name of the lock. It fits into a label's 63 characters. */
 export function scopeOf({ workload, id }: Pick<Generation, "workload" | "id">): string {
   return `${workload.slice(0, 62 - id.length)}-${id}`;

@@ -14,7 +14,7 @@ it("warns once of files that appear in a folder that was never copied, and then 
   writeFileSync(join(folder.path, "index.html"), "first");
   const copied = await compareWithCopy({ ...copy, copied: undefined }, options);
   await compareWithCopy({ ...copy, copied }, options);
-  expect(notes).toEqual([`warning: ${folder.path} is not copied, since volume src keeps its own data`]);
+  expect(notes).toEqual([expect.stringMatching(/^warning: volume src keeps its own data.* tri volume import src /)]);
   writeFileSync(join(folder.path, "index.html"), "second");
   await expect(compareWithCopy({ ...copy, copied }, options)).rejects.toThrow("has changed since it was copied");
 });

@@ -51,21 +51,22 @@ export async function compareWithCopy(copy: Copy, options: Options): Promise<str
   const sums = await checksumsOf(copy);
   if (sums === undefined || sums.count === 0) return undefined;
   if (copied === undefined) {
-    const problem = `${shown(folder)} is not copied, since volume ${claim.name} keeps its own data`;
-    options.progress.note(printable(`warning: ${problem}`));
+    const problem = `volume ${claim.name} keeps its own data, which may differ from ${shown(folder)}`;
+    options.progress.note(printable(`warning: ${problem}; ${overwriteAdvice(copy)}`));
   }
   // A copy of 0.5.0, or one that was read-only, has recorded the fingerprint.
   if (copied === undefined || [sums.digest, sums.fingerprint].includes(copied))
     return options.isApply ? sums.digest : undefined;
+  const problem = `${shown(folder)} has changed since it was copied, but volume ${claim.name} keeps its own data`;
+  report(problem, overwriteAdvice(copy), options);
+  return undefined;
+}
+
+function overwriteAdvice({ claim, folder }: Copy): string {
   const command = statSync(folder).isDirectory()
     ? sh`tri volume import ${claim.name} ${shown(folder)}`
     : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${claim.name} -`;
-  report(
-    `${shown(folder)} has changed since it was copied, but volume ${claim.name} keeps its own data`,
-    `to overwrite the volume, with all that its service has written, run: ${command} -p ${claim.namespace} --replace`,
-    options,
-  );
-  return undefined;
+  return `to overwrite the volume, with all that its service has written, run: ${command} -p ${claim.namespace} --replace`;
 }
 
 /** Returns the checksum of the source of an import, if it is the folder that the claim is a copy of. */
