@@ -80,6 +80,7 @@ test/e2e/failures/wrong-clock.test.ts: unmeasured
 test/e2e/local-cluster/purge.test.ts: 6
 test/e2e/local-cluster/purge.test.ts --exhaustive: unmeasured
 test/e2e/local-cluster/up.test.ts: 10
+test/e2e/network/address-move.test.ts: 137
 test/e2e/network/certificates.test.ts: 120
 test/e2e/network/conformance.test.ts: 37
 test/e2e/network/drain.test.ts: 33

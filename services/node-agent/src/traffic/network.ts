@@ -191,6 +191,7 @@ export class Network {
       isServing: () => this.proxy.isInstalled,
       isRemoved: () => this.isRemoved,
       onRound: () => this.announcer.followElection(),
+      onMove: (ip) => void this.proxy.deferConnections(ip),
       clock,
       log,
     });

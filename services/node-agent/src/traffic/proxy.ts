@@ -1,4 +1,4 @@
-import type { EndpointSlice, Service } from "@trireme/api";
+import type { EndpointSlice, Ipv4, Service } from "@trireme/api";
 import { type Clock, sleepOn } from "@trireme/base";
 import type { EventRecorder } from "@trireme/controller";
 import { runTool, setSysctls, tryTool } from "@trireme/machine";
@@ -13,7 +13,7 @@ import { AcceptedRules, onlyRules } from "./proxy/accepted-rules.ts";
 import { FaultEvents } from "./proxy/fault.ts";
 import { type HealthByPort, serviceHealth } from "./proxy/health-checks.ts";
 import type { NodeNetwork } from "./proxy/node-network.ts";
-import { TABLE, baseTable, proxyTable, serviceTable } from "./proxy/render.ts";
+import { RELEASED_SET, TABLE, baseTable, proxyTable, serviceTable } from "./proxy/render.ts";
 import { RuleCache, type RuleGroups } from "./proxy/rule-cache.ts";
 import type { PortRule } from "./proxy/service-rules.ts";
 import { StaleFlowQueue, primaryFronts } from "./proxy/stale-flows.ts";
@@ -30,6 +30,8 @@ const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
 /** How long an update waits for the deletion of stale UDP flows. That of many Services must not delay new endpoints. */
 const FLOWS_WAIT_MS = 100;
+/** How long new connections to a released virtual IP wait at most. Its next holder is due after about a second. */
+const RELEASE_SECONDS = 3;
 /** Maximum number of Services in one log entry. */
 const MAX_LOGGED = 20;
 
@@ -108,6 +110,17 @@ export class ServiceProxy {
     this.isStale = true;
     if (!this.isSyncing) this.schedule(0);
     return true;
+  }
+
+  /**
+   * Makes new connections to the virtual IP wait for its next holder. Neighbours send them here until that node has
+   * announced the address, and it resets those that are still open then, since it lacks their translations.
+   */
+  async deferConnections(ip: Ipv4): Promise<void> {
+    const command = `add element ip ${TABLE} ${RELEASED_SET} { ${ip} timeout ${RELEASE_SECONDS}s }\n`;
+    await runTool("nft", ["-f", "-"], command).catch((err: unknown) => {
+      this.options.log.warn("failed to defer connections to the released address", { ip, err });
+    });
   }
 
   /** Stops syncing. Leaves the rules in place so that Services keep working while the agent is down. */

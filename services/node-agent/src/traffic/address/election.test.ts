@@ -1,7 +1,7 @@
 import { EXCLUDED_FROM_LOAD_BALANCERS, type Node } from "@trireme/api";
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { type Round, candidatesOf, confirmationOf, newElection, nextElection } from "./election.ts";
+import { type Round, candidatesOf, confirmationOf, newElection, nextElection, successorWait } from "./election.ts";
 
 const ALL = ["a", "b", "c"];
 
@@ -81,6 +81,16 @@ it("passes over a node that cannot serve yet, and one that shuts down", () => {
   expect(cluster.run(20).holders).toBe("b");
   cluster.phases.set("b", "leaving");
   expect(cluster.run(12).holders).toBe("c");
+});
+
+it.each(["a", "b"])("predicts to two rounds when the address returns after %s has released it", (leaving) => {
+  const cluster = new Cluster();
+  if (leaving === "b") cluster.phases.set("a", "starting");
+  expect(cluster.run(20).holders).toBe(leaving);
+  cluster.phases.set("a", "serving").set(leaving, "leaving");
+  const rounds = successorWait(cluster.run(1).states.get(leaving)!, leaving, ALL)!;
+  expect(cluster.run(rounds).holders).toBe("");
+  expect(cluster.run(2).holders).toHaveLength(1);
 });
 
 it("has one holder even if only that holder receives the other's responses", () => {

@@ -78,6 +78,19 @@ export function nextElection(last: Election, { candidates, isLate, phase, respon
 }
 
 /**
+ * Returns the rounds for which the next holder waits once this node has released the address, or undefined if no peer
+ * responds. If this node is the first candidate, the others let its turn pass.
+ */
+export function successorWait(
+  { responding }: Election,
+  self: string,
+  candidates: readonly string[],
+): number | undefined {
+  if (responding.size === 0) return undefined;
+  return candidates.find((one) => one === self || responding.has(one)) === self ? TURN_ROUNDS : 0;
+}
+
+/**
  * Returns the peers that confirm this node as the only holder, or undefined if it may not be. A holder repeats its
  * announcement whenever this changes, since a peer that was cut off may have announced the address too.
  */

@@ -25,6 +25,7 @@ function startHolder(clock: ManualClock, isRemoved = (): boolean => false) {
     isServing: () => true,
     isRemoved,
     onRound() {},
+    onMove() {},
     clock,
     log: silentLogger,
   });

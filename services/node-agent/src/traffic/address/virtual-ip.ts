@@ -18,7 +18,15 @@ import type { Logger } from "@trireme/telemetry";
 import { hookRunner, inspectHook } from "@trireme/system";
 import type { NodeCache } from "../../cluster/informers.ts";
 import type { ElectedAddress } from "../network/announcer.ts";
-import { ROUND_MS, SILENT_ROUNDS, candidatesOf, confirmationOf, newElection, nextElection } from "./election.ts";
+import {
+  ROUND_MS,
+  SILENT_ROUNDS,
+  candidatesOf,
+  confirmationOf,
+  newElection,
+  nextElection,
+  successorWait,
+} from "./election.ts";
 import { AddressHook, HOOK_SECONDS } from "./hook.ts";
 
 /** Marks the holder of a cluster that has a hook but no virtual IP. */
@@ -35,6 +43,8 @@ export interface VirtualIpOptions {
   readonly isRemoved: () => boolean;
   /** Called after each round. */
   readonly onRound: () => void;
+  /** Called about a second before a peer takes the address that this node has handed over. */
+  readonly onMove: (ip: Ipv4) => void;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -56,6 +66,8 @@ export class VirtualIp {
   private pings: ReadonlyMap<string, string>[] = [];
   private responses = new Map<string, boolean>();
   private roundAt = 0;
+  /** The rounds until `onMove`. Undefined unless the node has just handed the address over. */
+  private roundsToMove: number | undefined;
   private socket: Socket | undefined;
   private cancel: (() => void) | undefined;
 
@@ -123,11 +135,19 @@ export class VirtualIp {
     if (isHolder !== last.isHolder) {
       log.info(isHolder ? "became address holder" : "no longer address holder", { ip, silent: [...silent] });
     }
+    if (isLeaving && last.isHolder) this.roundsToMove = successorWait(this.election, self, candidates);
+    this.countDown(ip);
     const confirmation = confirmationOf(this.election);
     this.result = { ip, isHeld: isHolder, expires: responding.size > 0, confirmation };
     const problem = this.runHook(confirmation);
     this.condition = candidates.includes(self) ? conditionOf(isHolder, problem) : undefined;
     this.ping([...responding.keys(), ...silent], ip);
+  }
+
+  private countDown(ip: Ipv4): void {
+    const rounds = this.election.isHolder ? undefined : this.roundsToMove;
+    if (rounds === 0) this.options.onMove(ip);
+    this.roundsToMove = rounds ? rounds - 1 : undefined;
   }
 
   private isLate(): boolean {

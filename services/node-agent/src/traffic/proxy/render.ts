@@ -31,6 +31,8 @@ import { waitChainOf, waitChains, waitSets } from "./waiting.ts";
 
 /** The nftables table of the Service proxy. */
 export const TABLE = "trireme-proxy";
+/** The set of the virtual IP that this node has just released. New connections to it wait for the next holder. */
+export const RELEASED_SET = "released-ips";
 /** Packet mark that requests masquerading if the target is not a pod, so that replies return through this node. */
 const MARK = "0x4000";
 /** Addresses of metadata services: that of most clouds, and those of Tencent, Scaleway and Alibaba. */
@@ -83,6 +85,7 @@ export function baseTable(network: NodeNetwork): NftTable {
     set("open-metadata", "ipv4_addr", network.allowsMetadata === true ? METADATA : []),
     ...serviceTable([]).sets,
     set("pool-ips", "ipv4_addr", virtualIp ? [virtualIp.ip] : []),
+    set(RELEASED_SET, "ipv4_addr; flags timeout", []),
     ...closedPorts(network),
     outsiders(network),
   ];
@@ -299,10 +302,12 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
   const toOutside = `ip saddr ${podCidr} ip daddr != 224.0.0.0/4 masquerade fully-random`;
   // A neighbour can route packets for cluster IPs to this node.
   const fromOutsider = `iifname != "${BRIDGE}" ip daddr @cluster-ips drop`;
+  // The client repeats its SYN. A chain of this type gets only the first packet of a connection.
+  const toReleased = `iifname != "${BRIDGE}" ip daddr @${RELEASED_SET} meta l4proto tcp drop`;
   return [
     ...(podCidr === undefined ? [] : sourceChains(podCidr)),
     // Runs before the CNI plugin's host port rules (-100).
-    baseChain("nat-prerouting", "nat hook prerouting priority -101", fromOutsider, "jump services"),
+    baseChain("nat-prerouting", "nat hook prerouting priority -101", fromOutsider, toReleased, "jump services"),
     baseChain("nat-output", "nat hook output priority -101", "jump services"),
     baseChain(
       "nat-postrouting",
