@@ -185,7 +185,9 @@ it.each([[[]], [["--server-side"]]])(
       (await getJson("pvc", "-n", NS)).items.map(({ metadata }: Any) => metadata.uid);
     const claims = await claimsOf();
     const converted = await run(join(ROOT, "tri"), ["compose", "convert"], { cwd: dir });
-    const applied = await tryKubectl(["apply", ...flags, "-f", "-"], { input: converted.stdout });
+    // kubectl sends the objects one by one, which takes over a minute beside other files on a busy machine.
+    const options = { input: converted.stdout, timeoutMs: ROLLOUT_MS };
+    const applied = await tryKubectl(["apply", ...flags, "-f", "-"], options);
     expect(applied.code, applied.stderr).toBe(0);
     await kubectl("rollout", "status", "-n", NS, "statefulset/db", "--timeout=90s");
     await prints("db", "cat /data/file /files/file", "kept\nkept", 1);
@@ -193,7 +195,7 @@ it.each([[[]], [["--server-side"]]])(
     await prints("db", "cat /data/file /files/file", "kept\nkept", 1);
     expect(await claimsOf()).toEqual(claims);
   },
-  300_000,
+  600_000,
 );
 
 it("removes only the project with down", async () => {
