@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { type Socket, connect } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { TriremeError, afterIterations, systemClock } from "@trireme/base";
-import { NODES, type Node, type Pod, type Resource } from "@trireme/api";
+import { NODES, type Node, type Pod, type Resource, isNodeReady } from "@trireme/api";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
 import { type ClientReadableStream, type ServiceError, connectivityState, experimental, status } from "@grpc/grpc-js";
 import { GRPC_TO_ADDRESS, LiveIdentity, checkAgent, clientAuthoritiesOf } from "@trireme/pki";
@@ -13,6 +13,9 @@ const AGENT_PORT = 10251;
 
 /** Connection timeout. Established streams have no time limit. */
 const CONNECT_TIMEOUT_MS = 3000;
+
+/** The further time for the handshakes with a ready node that has not refused the connection. It may only be busy. */
+const BUSY_TIMEOUT_MS = 7000;
 
 /** Timeout for reading the certificate of a server that is not the expected agent. */
 const PROBE_TIMEOUT_MS = 1000;
@@ -49,22 +52,23 @@ export class Agents {
 
   /**
    * Returns a connected client for a node's agent. Throws ServiceUnavailable if it is unreachable, BadGateway if the
-   * certificate is another node's.
+   * certificate is another node's. A caller that cannot turn to another node sets `waitsIfBusy`.
    */
-  async of(nodeName: string): Promise<NodeServiceClient> {
-    const node = await this.objects.cachedOrFresh({
+  async of(nodeName: string, { waitsIfBusy = false } = {}): Promise<NodeServiceClient> {
+    const stored = await this.objects.cachedOrFresh({
       resource: NODES as Resource,
       namespace: undefined,
       name: nodeName,
     });
-    const address = (node?.object as Node | undefined)?.status?.addresses?.find((one) => one.type === "InternalIP");
-    if (address === undefined) {
+    const node = stored?.object as Node | undefined;
+    const address = node?.status?.addresses?.find((one) => one.type === "InternalIP");
+    if (node === undefined || address === undefined) {
       throw new TriremeError("ServiceUnavailable", `node "${nodeName}" has no InternalIP address`);
     }
     const client = this.connection(nodeName, address.address);
-    const failure = await new Promise<Error | undefined>((resolve) => {
-      client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) => resolve(error ?? undefined));
-    });
+    let failure = await connectionFailure(client, CONNECT_TIMEOUT_MS);
+    const isConnecting = client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING;
+    if (waitsIfBusy && isConnecting && isNodeReady(node)) failure = await connectionFailure(client, BUSY_TIMEOUT_MS);
     if (failure === undefined) return client;
     const problem = await certificateProblemAt(nodeName, address.address, this.tls().ca);
     if (problem === undefined) throw unreachable(nodeName, failure);
@@ -128,6 +132,11 @@ export class Agents {
     }
     return client;
   }
+}
+
+/** Returns undefined once the client is connected, or an error after `timeoutMs`. */
+function connectionFailure(client: NodeServiceClient, timeoutMs: number): Promise<Error | undefined> {
+  return new Promise((resolve) => client.waitForReady(Date.now() + timeoutMs, (error) => resolve(error ?? undefined)));
 }
 
 /**

@@ -2,7 +2,9 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 import { Server, ServerCredentials, type ServerWritableStream, status } from "@grpc/grpc-js";
 import { type LogsRequest, type LogsResponse, NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
 import { LogsRequest as ApiLogsRequest } from "@trireme/proto/trireme/api/v1/manifest";
@@ -16,6 +18,13 @@ import { AGENT_ADDRESS, type ServerFixture, startServer } from "../../testing/se
 let server: ServerFixture;
 let agent: Server;
 let requests: LogsRequest[] = [];
+let agentPort = 0;
+let handshakeDelayMs = 0;
+/** Accepts each connection at once, as the kernel of a busy node does, and passes it to the agent after the delay. */
+const kernel = createServer((socket) => {
+  socket.on("error", () => undefined);
+  setTimeout(() => pipeline(socket, connect(agentPort, "127.0.0.1"), socket, () => undefined), handshakeDelayMs);
+});
 
 beforeAll(async () => {
   server = await startServer();
@@ -42,14 +51,15 @@ beforeAll(async () => {
   const read = (file: string): Buffer => readFileSync(join(server.dir, file));
   const pairs = [{ cert_chain: read("node.crt"), private_key: read("node.key") }];
   const credentials = ServerCredentials.createSsl(read("ca.crt"), pairs, true);
-  await new Promise<void>((resolve, reject) => {
-    agent.bindAsync(`${AGENT_ADDRESS}:10251`, credentials, (error) => (error === null ? resolve() : reject(error)));
+  agentPort = await new Promise<number>((resolve, reject) => {
+    agent.bindAsync("127.0.0.1:0", credentials, (error, port) => (error === null ? resolve(port) : reject(error)));
   });
+  await once(kernel.listen(10251, AGENT_ADDRESS), "listening");
   const addressed = (name: string, address: string) => ({
     apiVersion: "v1",
     kind: "Node",
     metadata: { name },
-    status: { addresses: [{ type: "InternalIP", address }] },
+    status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: "True" }] },
   });
   await send("POST", "/api/v1/nodes", addressed("node1", AGENT_ADDRESS));
   await send("POST", "/api/v1/nodes", addressed("node2", "127.23.0.11"));
@@ -59,6 +69,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   agent.forceShutdown();
+  kernel.close();
   await server.stop();
 });
 
@@ -91,6 +102,13 @@ async function send(method: string, path: string, body?: unknown): Promise<{ sta
 const logs = (pod: string, query = "") => send("GET", `/api/v1/namespaces/default/pods/${pod}/log${query}`);
 
 describe("pod logs", () => {
+  // No connection to the agent exists before this test.
+  it("wait for a ready node that is too busy to complete the handshake", { timeout: 30_000 }, async () => {
+    handshakeDelayMs = 4500;
+    const response = await logs("bound").finally(() => (handshakeDelayMs = 0));
+    expect(response).toEqual({ status: 200, text: "one\n" });
+  });
+
   it("are read from the agent of the pod's node", async () => {
     requests = [];
     expect(await logs("bound", "?tailLines=5&timestamps=true&limitBytes=100")).toEqual({ status: 200, text: "one\n" });

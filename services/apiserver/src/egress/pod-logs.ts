@@ -22,7 +22,7 @@ export class PodLogs {
     const request = requestOf(pod, container, query);
     const nodeName = pod.spec?.nodeName ?? "";
     if (nodeName === "") throw waiting(pod, container, "the pod has not been assigned to a node yet");
-    const client = await this.agents.of(nodeName);
+    const client = await this.agents.of(nodeName, { waitsIfBusy: true });
     signal.throwIfAborted();
     const call = client.logs(request);
     signal.addEventListener("abort", () => call.cancel(), { once: true });

@@ -59,7 +59,7 @@ export class PodStreams {
     if (nodeName === "") throw notRunning(pod, "it has not been assigned to a node yet");
     const keepsOutput = kind === "attach" && pod.metadata.annotations?.[DIRECT_STREAMS] !== undefined;
     if (isPodTerminal(pod) && !keepsOutput) throw notRunning(pod, `its phase is ${pod.status?.phase}`);
-    const client = await this.agents.of(nodeName);
+    const client = await this.agents.of(nodeName, { waitsIfBusy: true });
     signal.throwIfAborted();
     const call = client.tunnel();
     // The failure surfaces when the stream ends. This listener prevents an uncaught exception.
