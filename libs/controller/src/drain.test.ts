@@ -35,10 +35,10 @@ it("names the files that the replicas of a compose service would lose, unless th
 });
 
 it.each([
-  ["until it has finished", (ms: number) => (ms < 60_000 ? "Moving" : "Finished"), 60_000],
-  ["for 20 s if no controller takes it up", () => "Requested", 20_000],
-  ["for 20 s after the servers have gone", (ms: number) => (ms <= 5000 ? "Moving" : undefined), 25_000],
-])("waits for a hand-over %s", async (_, phaseAt, expectedMs) => {
+  ["until it has finished", (ms: number) => (ms < 60_000 ? "Moving" : "Finished"), 60_000, true],
+  ["for 20 s if no controller takes it up", () => "Requested", 20_000, false],
+  ["for 20 s after the servers have gone", (ms: number) => (ms <= 5000 ? "Moving" : undefined), 25_000, false],
+])("waits for a hand-over %s", async (_, phaseAt, expectedMs, isFinished) => {
   let now = 0;
   const get = async () => {
     if (phaseAt(now) === undefined) throw new Error("connection refused");
@@ -48,7 +48,7 @@ it.each([
   const sleep = async (ms: number): Promise<void> => {
     now += ms;
   };
-  await handOver({ client, now: () => now, sleep, deadline: Infinity }, "node1");
+  expect(await handOver({ client, now: () => now, sleep, deadline: Infinity }, "node1")).toBe(isFinished);
   expect(now).toBe(expectedMs);
 });
 

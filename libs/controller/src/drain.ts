@@ -121,28 +121,30 @@ function describeLosses(pod: Pod): string[] {
 }
 
 /**
- * Requests the hand-over of a node, and waits until the controller has moved all that can move. Also returns if no
- * controller or no server responds, and once `isFutile` is true. Throws Timeout.
+ * Requests the hand-over of a node, and returns true once the controller has moved all that can move. Returns false if
+ * no controller or no server responds, and once `isFutile` is true. Throws Timeout.
  */
 export async function handOver(
   context: Omit<DrainContext, "report">,
   node: string,
   isFutile = (): boolean => false,
-): Promise<void> {
+): Promise<boolean> {
   const nodes = context.client.resource<Node>(NODES);
   let isRequested = false;
+  let isFinished = false;
   let movingAt = context.now();
   await poll(context, `the hand-over of node ${node}`, Infinity, async () => {
     try {
       const phase = handOverOf(await (isRequested ? nodes.get(node) : nodes.patch(node, handOverPatch("Requested"))));
       isRequested = true;
       if (phase === "Moving") movingAt = context.now();
-      else if (phase !== "Requested") return true;
+      else isFinished = phase !== "Requested";
     } catch (thrown) {
       if (hasCode(thrown, "Forbidden") || hasCode(thrown, "NotFound")) throw thrown;
     }
-    return isFutile() || context.now() - movingAt >= CONTROLLER_MS;
+    return isFinished || isFutile() || context.now() - movingAt >= CONTROLLER_MS;
   });
+  return isFinished;
 }
 
 /**

@@ -22,7 +22,7 @@ export function leavingMachine(world: World): Machine {
   return pick(world.context.prng, homes.length > 0 ? homes : world.machines);
 }
 
-async function whileCordoned({ client }: World, machines: readonly Machine[], work: () => Promise<void>) {
+async function whileCordoned({ client }: World, machines: readonly Machine[], work: () => Promise<unknown>) {
   const patient = { ...PATIENT, retryIf: () => true };
   for (const { name } of machines) await retryUntil(() => setUnschedulable(client, name, true), patient);
   await work();

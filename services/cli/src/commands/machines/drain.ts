@@ -205,7 +205,7 @@ async function handOverNode(
   const before = await podsOfNode();
   for (const pod of before.filter(isPrimary)) print(`pod ${keyOf(pod)} is the primary: a standby takes over`);
   print(`node/${node} handing over`);
-  await handOver(context, node);
+  const isFinished = await handOver(context, node);
   if (!(await context.client.resource<Node>(NODES).get(node)).spec?.unschedulable) {
     throw cliError("conflict", `node ${node} was uncordoned, which has ended its drain`, {
       place: `node/${node}`,
@@ -226,7 +226,12 @@ async function handOverNode(
     if (volume === undefined) continue;
     if (homeOf(volume) !== node) print(`volume ${key} moved to ${homeOf(volume)}`);
     else if (yes) print(`volume ${key} has not moved`);
-    else {
+    else if (!isFinished) {
+      throw cliError("unavailable", `volume ${key} has not moved yet, since the controllers do not respond`, {
+        place: `node/${node}`,
+        fix: "the node stays cordoned, and the move continues once they respond; see `tri status`, and repeat the command",
+      });
+    } else {
       throw cliError("copy-failed", `volume ${key} has not moved, so the drain would stop its service`, {
         place: `node/${node}`,
         fix: `the node stays cordoned; see \`tri events --types warning -p ${namespace}\`, and repeat the command. With --yes, it stops the service`,
