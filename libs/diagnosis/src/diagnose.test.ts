@@ -43,6 +43,21 @@ it("proposes to run pods on the server if the cluster has no nodes", async () =>
   expect(commands).toEqual(["tri server --with-node --install", "tri cluster token create"]);
 });
 
+it.each([
+  ["of a manifest", {}, "node1: had untolerated taint(s)"],
+  ["of a compose file", { [WARM_UP_SECONDS]: "6" }, "node1: down, unhealthy or reserved"],
+])("words the reason of each node for the user %s", async (_, annotations, detail) => {
+  const pending = pod("api", {}, {}, annotations);
+  const taints = [{ key: "node.kubernetes.io/unreachable", effect: "NoSchedule" }];
+  const node = { kind: "Node", metadata: { name: "node1" }, spec: { taints }, status: { allocatable: { pods: "9" } } };
+  const list = async (resource: unknown): Promise<KubeObject[]> =>
+    resource === PODS ? [pending] : resource === NODES ? [node] : [];
+  expect(diagnose(await gatherFacts(list, "shop", 0), PODS, pending)).toMatchObject({
+    message: "does not fit on any node: node1 takes no new pods (unreachable)",
+    details: [detail],
+  });
+});
+
 it("follows dependencies to a failed node, and stops at cycles", async () => {
   const waiting = (name: string, on: string): Pod =>
     pod(name, { schedulingGates: [{ name: DEPENDS_ON }] }, {}, { [DEPENDS_ON]: on });

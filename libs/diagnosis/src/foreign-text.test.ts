@@ -15,7 +15,17 @@ it.each([
   [
     "FailedScheduling",
     "1 node(s) didn't match PersistentVolume's node affinity",
-    "1 node(s) didn't match volume's node affinity",
+    "1 node(s) didn't have the pod's volume",
+  ],
+  [
+    "FailedScheduling",
+    "1 node(s) had untolerated taint(s), 1 node(s) were unschedulable",
+    "1 node(s) were down, unhealthy or reserved, 1 node(s) were cordoned",
+  ],
+  [
+    "FailedScheduling",
+    "2 node(s) didn't match Pod's node affinity/selector, 1 node(s) didn't match pod anti-affinity rules",
+    "2 node(s) didn't match the pod's placement, 1 node(s) had a pod that excludes this one",
   ],
 ])("words %s without the kinds of Kubernetes: %s", (reason, message, expected) => {
   expect(messageInFile({ reason, message })).toBe(expected);

@@ -28,9 +28,21 @@ export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | undefin
   return message.includes("taint") ? "Tainted" : undefined;
 }
 
+/** The scheduler's reasons that a compose project can meet, and their plain words. Each follows "node(s)". */
+const PLAIN_REASONS = [
+  ["were unschedulable", "were cordoned"],
+  ["had untolerated taint(s)", "were down, unhealthy or reserved"],
+  ["didn't match Pod's node affinity/selector", "didn't match the pod's placement"],
+  ["didn't match PersistentVolume's node affinity", "didn't have the pod's volume"],
+  ["didn't match pod anti-affinity rules", "had a pod that excludes this one"],
+  ["didn't satisfy existing pods anti-affinity rules", "had a pod that excludes this one"],
+] as const;
+
 /** Returns the scheduler's message for people. Its part on preemption only repeats the cause before it. */
 export function schedulingCause(message: string): string {
-  return message.replace(/ preemption: .*/s, "").replaceAll(/\bpersistent ?volume(?:claim)?/gi, "volume");
+  let cause = message.replace(/ preemption: .*/s, "");
+  for (const [reason, plain] of PLAIN_REASONS) cause = cause.replaceAll(reason, plain);
+  return cause.replaceAll(/\bpersistent ?volume(?:claim)?/gi, "volume");
 }
 
 /** Whether the message of the condition PodScheduled names a node without room for the pod. */

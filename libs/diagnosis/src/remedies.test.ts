@@ -16,3 +16,10 @@ it.each([
   expect(fixOf({ now: 0 }, pod, "node1", remedy).command).toBe(command);
   expect(obstacleOf("node1", remedy)).not.toContain("claim");
 });
+
+it.each([
+  ["node.kubernetes.io/disk-pressure", "node1 takes no new pods (disk-pressure)"],
+  ["team", "node1 has the taint team:NoSchedule"],
+])("calls %s a taint only if a user has set it", (key, obstacle) => {
+  expect(obstacleOf("node1", { type: "tolerate", taint: { key, effect: "NoSchedule" } })).toBe(obstacle);
+});

@@ -1,6 +1,6 @@
 import { type Container, HOSTNAME_LABEL, type NodeSelectorRequirement, type Pod, type Taint } from "@trireme/api";
 import { budgetCommand, formatBudget } from "@trireme/contracts";
-import { type Remedy, amountsOf } from "@trireme/scheduling";
+import { type Remedy, amountsOf, conditionOfTaint } from "@trireme/scheduling";
 import { type Fix, formatAmount } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";
 import { changePod, complete, containerPatch, fixIn, sh } from "./fixes.ts";
@@ -77,8 +77,11 @@ export function obstacleOf(node: string, remedy: Remedy): string {
   switch (remedy.type) {
     case "uncordon":
       return `${node} is cordoned`;
-    case "tolerate":
+    case "tolerate": {
+      const condition = conditionOfTaint(remedy.taint);
+      if (condition !== undefined) return `${node} takes no new pods (${condition})`;
       return `${node} has the taint ${formatTaint(remedy.taint)}`;
+    }
     case "labelNode": {
       const { key, operator, values = [] } = remedy.requirement;
       const condition = operator === "In" ? `=${values.join(" or ")}` : ` (${[operator, ...values].join(" ")})`;
@@ -113,7 +116,7 @@ export function obstacleOf(node: string, remedy: Remedy): string {
     case "colocate":
       return `it must run next to a pod with ${remedy.selector}, and there is none`;
     case "separate":
-      return `it has an anti-affinity conflict with ${listOf(remedy.pods)}`;
+      return `it must run apart from ${listOf(remedy.pods)}`;
   }
 }
 

@@ -4,6 +4,7 @@ import {
   type NodeExplanation,
   type Remedy,
   claimNamesOf,
+  conditionOfTaint,
   explainScheduling,
   isEphemeralClaim,
 } from "@trireme/scheduling";
@@ -46,8 +47,8 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
   const fixesOn = (one: NodeExplanation): Fix[] =>
     remediesOf(one).flatMap((remedy) => (hasFix(remedy) ? fixOf(facts, pod, one.node, remedy) : []));
   const details = explanations.slice(0, MAX_NODES).map((one) => {
-    const reasons = one.failures[0]?.reasons
-      .join(", ")
+    const original = one.failures[0]?.reasons.join(", ") ?? "";
+    const reasons = (isComposeService(pod) ? schedulingCause(original) : original)
       .replaceAll("node(s) ", "")
       .replace(/^were /, "");
     return [
@@ -130,5 +131,5 @@ function isUnwanted(explanation: NodeExplanation): boolean {
 
 /** Whether a remedy would tolerate the taint of an unhealthy node. Such a node needs repair instead. */
 function isNodeFault(remedy: Remedy): boolean {
-  return remedy.type === "tolerate" && remedy.taint.key?.startsWith("node.kubernetes.io/") === true;
+  return remedy.type === "tolerate" && conditionOfTaint(remedy.taint) !== undefined;
 }

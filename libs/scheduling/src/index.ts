@@ -13,7 +13,7 @@ export type { ClusterObjects, ClusterView } from "./cluster-view.ts";
 export { type NodeExplanation, explainScheduling } from "./explain.ts";
 export type { FilterName, Remedy } from "./filter.ts";
 export { hostPortKeys, hostPortsOf, isPortFree } from "./host-ports.ts";
-export { matchesNodeSelector, tolerates, untoleratedTaint } from "./node-affinity.ts";
+export { conditionOfTaint, matchesNodeSelector, tolerates, untoleratedTaint } from "./node-affinity.ts";
 export { controllerUid } from "./pod-info.ts";
 export { type ClusterEvent, eventsBetween, mayBecomeSchedulable } from "./queueing-hints.ts";
 export { addTo, amountsOf, podRequests } from "./resources.ts";

@@ -106,5 +106,10 @@ export function untoleratedTaint(
   );
 }
 
+/** Returns the condition for which the cluster has set a taint, such as `disk-pressure`, or undefined for any other. */
+export function conditionOfTaint({ key }: Taint): string | undefined {
+  return /^node\.kubernetes\.io\/(.+)/.exec(key ?? "")?.[1];
+}
+
 /** Effects of the taints that keep new pods off a node. */
 export const SCHEDULING_EFFECTS: readonly string[] = ["NoSchedule", "NoExecute"];

@@ -31,7 +31,7 @@ import {
   recordOf,
   savedFolderOf,
 } from "@trireme/contracts";
-import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
+import { conditionOfTaint, matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { copiesFor, failoverProblem } from "./failover-copy.ts";
 import { roomProblem } from "./room.ts";
@@ -264,6 +264,8 @@ function placementProblem(
     const subject = `pod ${pod.metadata.name} could not start on node ${name}`;
     if (node.spec?.unschedulable) return `${subject}, which is cordoned: tri node uncordon ${name}`;
     const taint = untoleratedTaint(node.spec?.taints, pod.spec.tolerations, ["NoSchedule", "NoExecute"]);
+    const condition = taint && conditionOfTaint(taint);
+    if (condition !== undefined) return `${subject}, which takes no new pods (${condition})`;
     if (taint !== undefined) return `${subject}, which has the taint ${taint.key}`;
     if (!matchesNodeSelector(pod, node)) return `${subject}: change its node selector or affinity first`;
   }
