@@ -19,11 +19,12 @@ let server: ServerFixture;
 let agent: Server;
 let requests: LogsRequest[] = [];
 let agentPort = 0;
-let handshakeDelayMs = 0;
+let nextHandshakeDelayMs = 0;
 /** Accepts each connection at once, as the kernel of a busy node does, and passes it to the agent after the delay. */
 const kernel = createServer((socket) => {
   socket.on("error", () => undefined);
-  setTimeout(() => pipeline(socket, connect(agentPort, "127.0.0.1"), socket, () => undefined), handshakeDelayMs);
+  setTimeout(() => pipeline(socket, connect(agentPort, "127.0.0.1"), socket, () => undefined), nextHandshakeDelayMs);
+  nextHandshakeDelayMs = 0;
 });
 
 beforeAll(async () => {
@@ -102,11 +103,10 @@ async function send(method: string, path: string, body?: unknown): Promise<{ sta
 const logs = (pod: string, query = "") => send("GET", `/api/v1/namespaces/default/pods/${pod}/log${query}`);
 
 describe("pod logs", () => {
-  // No connection to the agent exists before this test.
   it("wait for a ready node that is too busy to complete the handshake", { timeout: 30_000 }, async () => {
-    handshakeDelayMs = 4500;
-    const response = await logs("bound").finally(() => (handshakeDelayMs = 0));
-    expect(response).toEqual({ status: 200, text: "one\n" });
+    nextHandshakeDelayMs = 4500;
+    expect(await logs("bound")).toEqual({ status: 200, text: "one\n" });
+    expect(nextHandshakeDelayMs, "the delay was unused, since an earlier test has left a connection").toBe(0);
   });
 
   it("are read from the agent of the pod's node", async () => {
