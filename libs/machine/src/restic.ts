@@ -6,7 +6,7 @@ import { type ErrorReason, TriremeError } from "@trireme/base";
 import { onlyProxyVariables } from "@trireme/contracts";
 import { type ConfinedMount, confined } from "./confinement.ts";
 import { findProgram } from "./required-programs.ts";
-import { type RestoreBase, movePaths, unchangedPaths } from "./unchanged-files.ts";
+import { NO_REUSE, type RestoreBase, completeFromBase, selectUnchanged } from "./unchanged-files.ts";
 import { type Outcome, runWatched } from "./watched-process.ts";
 
 /** restic renews its lock every five minutes, so the owner of an older one is dead. */
@@ -216,18 +216,22 @@ export class Repository {
     });
   }
 
-  /** Restores a snapshot (an ID or `latest`) into the `target` directory, and verifies the files. Uses up `base`. */
-  async restore(snapshot: string, target: string, base?: RestoreBase): Promise<void> {
+  /**
+   * Restores a snapshot (an ID or `latest`) into the `target` directory, and verifies the files. Uses up the folder of
+   * `earlier`, unless a previous attempt has done so.
+   */
+  async restore(snapshot: string, target: string, earlier?: RestoreBase): Promise<void> {
     if (!/^(?:latest|[0-9a-f]{8,64})$/.test(snapshot)) {
       throw new TriremeError("Invalid", `snapshot "${snapshot}" must be "latest" or the id of a snapshot`);
     }
     await mkdir(target, { recursive: true, mode: 0o700 });
     const mount = { source: target, isWritable: true };
+    const base = earlier && existsSync(earlier.folder) ? earlier : undefined;
     const diff = base && (await this.start(["diff", "--no-lock", "--metadata", "--json", "--", base.id, snapshot]));
     // restic only warns of a folder that it could not compare.
-    const unchanged =
-      base && diff?.code === 0 && diff.stderr === "" ? await unchangedPaths(base.folder, diff.stdout) : [];
-    const excludes = unchanged.map((path) => `--exclude=${path}`);
+    const reuse =
+      base && diff?.code === 0 && diff.stderr === "" ? await selectUnchanged(base.folder, diff.stdout) : NO_REUSE;
+    const excludes = reuse.excludes.map((pattern) => `--exclude=${pattern}`);
     const args = ["restore", "--quiet", "--no-lock", "--verify", snapshot, "--target", target, ...excludes];
     const sparse = await this.start([...args, "--sparse"], { mount });
     if (sparse.code !== 0 && !sparse.stderr.startsWith("unknown flag: --sparse")) throw failure(args, sparse);
@@ -239,7 +243,7 @@ export class Repository {
           STALL_MS.other,
         );
     }
-    if (base) await movePaths(unchanged, base.folder, target);
+    if (base) await completeFromBase(reuse, base.folder, target);
   }
 
   /** Returns the output of a restic command. Throws Conflict if another restic has locked the repository. */
