@@ -98,7 +98,7 @@ it("a backup continues on another server if the first one fails during it", asyn
 it("a server prunes, and the newest backup stays whole", async () => {
   const { signal } = new AbortController();
   const owners = [backupOwnerOf(volume, namespace)!];
-  const policy = { ...policyOf(30, (ms) => NOW + 31 * DAY - ms), owners, minExpired: 1 };
+  const policy = { ...policyOf(30, (ms) => NOW + 31 * DAY - ms), owners, replacing: [], minExpired: 1 };
   const job = { ...policy, address: "127.0.0.1", accesses: { [CLAIM]: second.accessTo("prune", CLAIM) } };
   const pass = await pruneOffSite(job, { cacheDir, pkiDir: second.pkiDir }, signal);
   expect([pass.problems, pass.removed]).toEqual([[], [{ path: `${CLAIM}/uid`, at: NOW - 9000 }]]);

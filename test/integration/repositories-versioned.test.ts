@@ -77,7 +77,7 @@ it("the cluster's key saves a volume and the state, prunes, and leaves no lock",
   await store.save(volume, { parent: work, name: "files" }, { at: NOW, bytes: rows.length });
 
   const owners = [backupOwnerOf(volume, namespace)!];
-  const policy = { ...policyOf(30, (ms) => NOW + 31 * DAY_MS - ms), owners, minExpired: 1 };
+  const policy = { ...policyOf(30, (ms) => NOW + 31 * DAY_MS - ms), owners, replacing: [], minExpired: 1 };
   const job = { ...policy, address: "127.0.0.1", accesses: { [CLAIM]: gateway.accessTo("prune", CLAIM) } };
   const dirs = { cacheDir: join(work, "cache"), pkiDir: gateway.pkiDir };
   const pass = await pruneOffSite(job, dirs, new AbortController().signal);

@@ -73,6 +73,7 @@ async function sweep(days: number): Promise<string[]> {
   const pass = new Sweep({
     ...policyOf(30, (ms) => NOW + days * DAY - ms),
     owners,
+    replacing: () => [],
     namespace: () => project,
     minExpired: 1,
     signal,

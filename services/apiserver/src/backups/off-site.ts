@@ -1,11 +1,13 @@
 import { rm } from "node:fs/promises";
-import type { OffSiteAccess } from "@trireme/contracts";
+import type { BackupOwner, OffSiteAccess } from "@trireme/contracts";
 import { gatewayOf } from "@trireme/machine";
 import { LiveIdentity } from "@trireme/pki";
 import { Sweep, type SweepOptions, type SweepResult } from "./sweep.ts";
 
 /** The input of a prune of the backup directory or bucket. It is plain data, so that another process can run it. */
-export interface OffSitePrune extends Omit<SweepOptions, "namespace" | "signal"> {
+export interface OffSitePrune extends Omit<SweepOptions, "namespace" | "replacing" | "signal"> {
+  /** The owners of the volumes that were being moved or restored when the prune began. */
+  readonly replacing: readonly BackupOwner[];
   /** The address of this server. */
   readonly address: string;
   /** By NAMESPACE/CLAIM. */
@@ -14,11 +16,11 @@ export interface OffSitePrune extends Omit<SweepOptions, "namespace" | "signal">
 
 /** Deletes the expired backups through the gateway, and then `cacheDir`. */
 export async function pruneOffSite(
-  { accesses, address, ...options }: OffSitePrune,
+  { accesses, address, replacing, ...options }: OffSitePrune,
   { cacheDir, pkiDir }: { readonly cacheDir: string; readonly pkiDir: string },
   signal: AbortSignal,
 ): Promise<SweepResult> {
-  const sweep = new Sweep({ ...options, namespace: () => undefined, signal });
+  const sweep = new Sweep({ ...options, namespace: () => undefined, replacing: () => replacing, signal });
   const tls = new LiveIdentity({ dir: pkiDir, name: "apiserver-client" }, () => {});
   try {
     await sweep.offSite((claim) => gatewayOf(address, tls, accesses[claim]!, { cacheDir, signal }));

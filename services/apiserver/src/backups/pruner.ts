@@ -13,6 +13,7 @@ import {
 import { type Clock, type Cutoff, errorFrom, ignoring } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import {
+  type BackupOwner,
   type ClusterSettings,
   type OffSiteAccess,
   SETTINGS_CONFIGMAP,
@@ -126,13 +127,17 @@ export class Pruner {
     const signal = AbortSignal.any([this.stopping.signal, AbortSignal.timeout(SWEEP_MS.timeout)]);
     const namespace = namespacesIn(cache);
     const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
+    const replacing = (): BackupOwner[] =>
+      volumesIn(cache)
+        .filter(activeReplacementOf)
+        .flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
     const minExpired = minExpiredAfter(this.sweeps++);
     const copies = volumesIn(cache)
       .filter(maxLossOf)
       .flatMap((volume) => [copyRecordOf(volume).copy, ...(activeReplacementOf(volume)?.snapshots ?? [])])
       .flatMap((one) => one?.id ?? []);
     const policy = { ...policyOf(keepDays, cutoff, copies), owners, minExpired };
-    const sweep = new Sweep({ ...policy, ...(peers !== "on" && onlyFresh(policy)), namespace, signal });
+    const sweep = new Sweep({ ...policy, ...(peers !== "on" && onlyFresh(policy)), namespace, replacing, signal });
     if (peers === "on" || this.hasFresh) {
       await sweep.peers(this.holders(), async (path) => ({
         path,
@@ -146,7 +151,8 @@ export class Pruner {
     try {
       const accesses: Record<string, OffSiteAccess> = {};
       for (const { claim } of owners) accesses[claim] = await grants.open("pruner", claim);
-      return [sweep, await offSite({ ...policy, address, accesses }, { cacheDir, pkiDir }, signal)];
+      const prune = { ...policy, address, accesses, replacing: replacing() };
+      return [sweep, await offSite(prune, { cacheDir, pkiDir }, signal)];
     } catch (thrown) {
       return [sweep, { problems: [errorFrom(thrown).message], removed: [] }];
     }

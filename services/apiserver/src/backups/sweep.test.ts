@@ -1,5 +1,5 @@
 import type { HeldSnapshot, Holder, OffSite, Repository } from "@trireme/machine";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { policyOf } from "./retention.ts";
 import { Sweep, type SweepOptions } from "./sweep.ts";
 
@@ -8,6 +8,7 @@ const sweep = (changes: Partial<SweepOptions> = {}): Sweep =>
   new Sweep({
     ...policyOf(30, (ms) => 100 * DAY - ms),
     owners: [{ claim: "shop/db", project: "live", since: 0, granted: "shop/granted" }],
+    replacing: () => [],
     namespace: (name) => ({ metadata: { name, uid: "live" } }),
     minExpired: 1,
     signal: new AbortController().signal,
@@ -88,4 +89,29 @@ it("does not report a backup as removed if its removal has failed", async () => 
     offSite([snapshot(1), snapshot(2)], () => Promise.reject(new Error("read-only file system"))),
   );
   expect([pass.removed, pass.problems]).toEqual([[], [expect.stringContaining("read-only file system")]]);
+});
+
+it.each([
+  ["none of its snapshots", "its volume", { claim: "shop/db", project: "live" }, 0],
+  ["none of its snapshots", "a clone of its volume", { claim: "staging/db", project: "other", granted: "shop/db" }, 0],
+  ["its expired snapshots", "another project's volume", { claim: "blog/db", project: "other" }, 1],
+])("a repository loses %s while %s is being replaced", async (_, __, owner, removed) => {
+  const pass = sweep({ replacing: () => [{ since: 0, granted: undefined, ...owner }] });
+  await pass.offSite(() => offSite([snapshot(1), snapshot(2)]));
+  expect([pass.removed.length, pass.problems]).toEqual([removed, []]);
+});
+
+it("waits for a move that begins between the repositories of a set", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const owners = ["shop/db", "shop/files"].map((claim) => ({ claim, project: "live", since: 0, granted: undefined }));
+  const replacing: typeof owners = [];
+  const pass = sweep({ owners, replacing: () => replacing });
+  const finished = pass.offSite(() => offSite([snapshot(1), snapshot(2)], async () => void replacing.push(owners[1]!)));
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(pass.removed).toHaveLength(1);
+  replacing.pop();
+  await vi.advanceTimersByTimeAsync(10_000);
+  await finished;
+  expect([pass.removed.length, pass.problems]).toEqual([2, []]);
 });

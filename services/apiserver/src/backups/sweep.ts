@@ -1,4 +1,4 @@
-import { errorFrom, hasCode, sleep } from "@trireme/base";
+import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import {
   type BackupOwner,
   type FindNamespace,
@@ -16,6 +16,8 @@ const BUSY = { attempts: 20, delayMs: 7_000 };
 export interface SweepOptions extends Policy {
   /** The owners of all volumes. */
   readonly owners: readonly BackupOwner[];
+  /** Returns the owners of the volumes that are being moved or restored. */
+  readonly replacing: () => readonly BackupOwner[];
   readonly namespace: FindNamespace;
   /** A project is pruned once one of its repositories has this many expired snapshots. */
   readonly minExpired: number;
@@ -108,12 +110,27 @@ export class Sweep implements SweepResult {
       );
       // A set expires in all its repositories at once.
       if (expired.every(({ length }) => length < this.options.minExpired)) continue;
+      if (volumes.some(({ path }) => this.isBeingUsed(path))) continue;
       for (const [index, { path, place, remove }] of volumes.entries()) {
         const own = expired[index]!;
         const ids = own.map(({ fullId }) => fullId);
-        if (ids.length > 0) await this.attempt(place, () => remove(ids).then(() => this.record(path, own)));
+        if (ids.length === 0) continue;
+        await this.attempt(place, async () => {
+          // A move may have begun during the prune of the previous repository.
+          if (this.isBeingUsed(path)) throw new TriremeError("Conflict", "a move or a restore needs the repository");
+          await remove(ids);
+          this.record(path, own);
+        });
       }
     }
+  }
+
+  /**
+   * Whether a move or a restore needs the repository, also between its transfers. Its next upload would
+   * wait for the prune while the pods are stopped, and a download could lose the files that the prune repacks.
+   */
+  private isBeingUsed(path: string): boolean {
+    return this.options.replacing().some((owner) => mayRestoreFrom(owner, path));
   }
 
   private record(path: string, snapshots: readonly HeldSnapshot[]): void {
