@@ -34,7 +34,9 @@ async function silentNode(name: string): Promise<Node> {
   } as PersistentVolume);
   const spec = { ...common, volumeName: name, resources: { requests: size } };
   await claims.create({ metadata: { name }, spec } as PersistentVolumeClaim);
-  await expect.poll(async () => (await claims.get(name)).status?.phase, { timeout: 30_000 }).toBe("Bound");
+  // The controller writes the phase of the volume apart from that of its claim.
+  for (const api of [claims, volumes])
+    await expect.poll(async () => (await api.get(name)).status?.phase, { timeout: 30_000 }).toBe("Bound");
   return node;
 }
 
