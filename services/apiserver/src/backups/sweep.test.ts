@@ -98,7 +98,8 @@ it.each([
 ])("a repository loses %s while %s is being replaced", async (_, __, owner, removed) => {
   const pass = sweep({ replacing: () => [{ since: 0, granted: undefined, ...owner }] });
   await pass.offSite(() => offSite([snapshot(1), snapshot(2)]));
-  expect([pass.removed.length, pass.problems]).toEqual([removed, []]);
+  const problems = removed === 0 ? ["volumes/shop/db: a move or a restore needs the repository"] : [];
+  expect([pass.removed.length, pass.problems]).toEqual([removed, problems]);
 });
 
 it("waits for a move that begins between the repositories of a set", async () => {

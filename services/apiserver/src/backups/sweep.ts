@@ -12,6 +12,7 @@ import { type Policy, expiredSnapshots, isDraft, isExpired, isFresh, isInUse, is
 
 /** A prune waits this often and this long for a gap between two backups. */
 const BUSY = { attempts: 20, delayMs: 7_000 };
+const IN_USE = "a move or a restore needs the repository";
 
 export interface SweepOptions extends Policy {
   /** The owners of all volumes. */
@@ -110,14 +111,19 @@ export class Sweep implements SweepResult {
       );
       // A set expires in all its repositories at once.
       if (expired.every(({ length }) => length < this.options.minExpired)) continue;
-      if (volumes.some(({ path }) => this.isBeingUsed(path))) continue;
+      const used = volumes.find(({ path }) => this.isBeingUsed(path));
+      if (used !== undefined) {
+        // A move that never ends must not hide that nothing is deleted.
+        this.problems.push(`${used.place}: ${IN_USE}`);
+        continue;
+      }
       for (const [index, { path, place, remove }] of volumes.entries()) {
         const own = expired[index]!;
         const ids = own.map(({ fullId }) => fullId);
         if (ids.length === 0) continue;
         await this.attempt(place, async () => {
           // A move may have begun during the prune of the previous repository.
-          if (this.isBeingUsed(path)) throw new TriremeError("Conflict", "a move or a restore needs the repository");
+          if (this.isBeingUsed(path)) throw new TriremeError("Conflict", IN_USE);
           await remove(ids);
           this.record(path, own);
         });
