@@ -11,6 +11,7 @@ import { type OffSiteAccess, REPOSITORIES_PATH, isPeerPath } from "@trireme/cont
 import { checkApiserver } from "@trireme/pki";
 import { probePort, rejectUpgrade } from "@trireme/system";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
+import type { KeyFile, SessionKeys } from "./session-keys.ts";
 import type { RestoreBase } from "./unchanged-files.ts";
 
 /** The header that identifies the one writer of a repository. */
@@ -30,6 +31,8 @@ const LISTING_MS = 300_000;
 const CONNECTION_ERRORS = new Set(["ECONNREFUSED", "ECONNRESET", "EHOSTUNREACH", "ENETUNREACH", "EPIPE", "ETIMEDOUT"]);
 /** The headers that restic needs. Others, such as Trailer, make `writeHead` throw. */
 const RELAYED = ["content-length", "content-range", "content-type"];
+/** The version of the protocol in which a listing has the name and the size of each file. */
+const LISTING_TYPE = "application/vnd.x.restic.rest.v2";
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 /** restic opens five. */
 const MAX_CONNECTIONS = 64;
@@ -56,6 +59,8 @@ export interface HeldOptions extends Pick<RepositoryOptions, "path" | "cacheDir"
   readonly password: string;
   /** Skips the deletion of the snapshots that restic replaces, which the holder would refuse. */
   readonly keepsSnapshots?: boolean;
+  /** Shortens each start of restic after the first one. */
+  readonly sessionKeys?: SessionKeys | undefined;
 }
 
 /** A repository in the backup directory or bucket. */
@@ -159,6 +164,7 @@ export class Holder {
     own: OutgoingHttpHeaders,
     work: (repository: Repository) => Promise<T>,
   ): Promise<T> {
+    const key = await this.sessionKeyOf(options);
     const login = `restic:${randomUUID()}`;
     const expected = hash("sha256", `Basic ${btoa(login)}`);
     const failure = new AbortController();
@@ -175,6 +181,11 @@ export class Holder {
         return void response.writeHead(401, { connection: "close" }).end();
       }
       if (options.keepsSnapshots && method === "DELETE" && /\/snapshots\/\w+$/.test(url)) return void response.end();
+      if (key && method === "GET" && url === `/${options.path}/keys/`) {
+        const listing = [{ name: key.name, size: key.content.length }];
+        return void response.setHeader("content-type", LISTING_TYPE).end(JSON.stringify(listing));
+      }
+      if (key && method === "GET" && url === `/${options.path}/keys/${key.name}`) return void response.end(key.content);
       const outgoing = this.send(url.slice(1), { method, agent, headers: { ...headers, ...own } });
       const fail = (error: unknown): void => {
         // restic cancels the downloads that it no longer needs.
@@ -206,15 +217,40 @@ export class Holder {
     }
   }
 
-  private async call<T>(method: string, path: string, headers: OutgoingHttpHeaders = {}): Promise<T> {
+  /** Returns undefined if the repository cannot be opened. restic then reads the stored keys, and reports why. */
+  private async sessionKeyOf({ sessionKeys, ...options }: HeldOptions): Promise<KeyFile | undefined> {
+    const stored = sessionKeys && (await this.storedKeyOf(options.path));
+    const open = () => this.read(options, (repository) => repository.masterKey());
+    return stored && sessionKeys.get(this.node, stored, options.password, open);
+  }
+
+  /** A holder shows one key for each repository. */
+  private async storedKeyOf(path: string): Promise<KeyFile | undefined> {
+    const listing = await this.exchange("GET", `${path}/keys/`, { accept: LISTING_TYPE });
+    const names = listing.status === 200 ? listing.body.toString().match(/\b[0-9a-f]{64}\b/g) : undefined;
+    if (names?.length !== 1) return undefined;
+    const [name] = names;
+    const { body, status } = await this.exchange("GET", `${path}/keys/${name}`);
+    return status === 200 ? { name, content: body } : undefined;
+  }
+
+  private async call<T>(method: string, path: string, headers?: OutgoingHttpHeaders): Promise<T> {
+    const { body, status } = await this.exchange(method, path, headers);
+    if (status !== 200) throw errorFromResponse(status, body);
+    return JSON.parse(body.toString()) as T;
+  }
+
+  private async exchange(
+    method: string,
+    path: string,
+    headers: OutgoingHttpHeaders = {},
+  ): Promise<{ status: number; body: Buffer }> {
     const outgoing = this.send(path, { method, headers, agent: false, signal: AbortSignal.timeout(LISTING_MS) });
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       outgoing.on("error", (error) => reject(classified(error)));
       outgoing.once("response", resolve).end();
     });
-    const body = await readAtMost(response, MAX_RESPONSE_BYTES);
-    if (response.statusCode !== 200) throw errorFromResponse(response.statusCode!, body);
-    return JSON.parse(body.toString()) as T;
+    return { status: response.statusCode!, body: await readAtMost(response, MAX_RESPONSE_BYTES) };
   }
 
   private send(path: string, options: RequestOptions): ClientRequest {

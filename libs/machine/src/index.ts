@@ -180,6 +180,7 @@ export {
 export { Rclone, type RcloneResponse } from "./rclone.ts";
 export { REPOSITORY_FILE, REPOSITORY_LISTING, respondWith, storedPathOf, uploadOf } from "./rest-protocol.ts";
 export { Repository, STALE_LOCK_MS, type Snapshot } from "./restic.ts";
+export { SessionKeys } from "./session-keys.ts";
 export { readPodNamespace, writePodNamespace } from "./pod-namespaces.ts";
 export { inCgroups } from "./job-cgroups.ts";
 export { dependent } from "./watched-process.ts";

@@ -158,6 +158,12 @@ export class Repository {
     throw new TriremeError("InternalError", `restic cannot open the repository: ${stderr.trim()}`, { reason });
   }
 
+  /** Returns the JSON of the key that encrypts all files, or undefined if the repository cannot be opened. */
+  async masterKey(): Promise<string | undefined> {
+    const { code, stdout } = await this.start(["cat", "masterkey", "--quiet", "--no-lock"]);
+    return code === 0 ? stdout : undefined;
+  }
+
   async create(): Promise<void> {
     await this.checkMounted();
     const names = this.location.startsWith("/") ? this.options.path.split("/") : [];

@@ -25,6 +25,7 @@ import {
   type Repository,
   type RestoreBase,
   STALE_LOCK_MS,
+  SessionKeys,
   type Snapshot,
   runTool,
 } from "@trireme/machine";
@@ -138,6 +139,7 @@ export class SnapshotStore {
   >();
   /** By repository. A holder lets the later of two writers end the earlier one. */
   private readonly writers = new KeyedMutex();
+  private readonly sessionKeys = new SessionKeys();
   private hung: { readonly root: string; readonly until: number; readonly error: unknown } | undefined;
 
   constructor(options: SnapshotStoreOptions) {
@@ -359,7 +361,8 @@ export class SnapshotStore {
 
   private async held(path: string, signal: AbortSignal | undefined): Promise<HeldOptions> {
     const { cacheDir, passwordOf } = this.options;
-    return { path, password: await passwordOf(path), cacheDir: `${cacheDir}/peers`, isConfined: true, signal };
+    const password = await passwordOf(path);
+    return { path, password, cacheDir: `${cacheDir}/peers`, isConfined: true, sessionKeys: this.sessionKeys, signal };
   }
 
   /** Runs `work` through a server, and again through the next one if that fails or lacks the directory or bucket. */
@@ -374,7 +377,7 @@ export class SnapshotStore {
     const errors: unknown[] = [];
     let attempts = 0;
     for (const open of gateways()) {
-      const opened = await open(claim, { cacheDir, isConfined: true, signal }).catch(
+      const opened = await open(claim, { cacheDir, isConfined: true, sessionKeys: this.sessionKeys, signal }).catch(
         (error) => void errors.push(error),
       );
       if (opened === undefined) continue;
