@@ -5,6 +5,7 @@ import { reasonOf } from "@trireme/base";
 import { createCa, issue } from "@trireme/pki";
 import { afterAll, expect, it } from "vitest";
 import { Holder } from "./holder.ts";
+import { SessionKeys } from "./session-keys.ts";
 
 const host = "127.0.0.1";
 const ca = await createCa("test");
@@ -26,6 +27,19 @@ it("waits for a slow agent while its machine responds", async () => {
 it("fails after a long time without data", async () => {
   probes = Infinity;
   await expect(holder.repositories()).rejects.toThrow("it has not responded for");
+});
+
+it("ends the request for a key when the caller aborts", async () => {
+  probes = Infinity;
+  const held = { path: "shop/db/uid", password: "secret", cacheDir: "/nonexistent", sessionKeys: new SessionKeys() };
+  const signal = AbortSignal.timeout(20);
+  const error = await holder.read({ ...held, signal }, async () => {}).catch((thrown: unknown) => thrown);
+  expect(error).toBe(signal.reason);
+});
+
+it("reports an agent that stops within a response as unavailable", async () => {
+  server.once("request", (_, response) => response.write("[", () => response.destroy()));
+  expect(await holder.repositories().catch(reasonOf)).toBe("HolderUnavailable");
 });
 
 it("reports a stopped agent as unavailable", async () => {

@@ -1,7 +1,13 @@
 import { hash, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { rm } from "node:fs/promises";
-import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, createServer } from "node:http";
+import {
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  createServer,
+} from "node:http";
 import { Agent, type RequestOptions, request } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { ConnectionOptions } from "node:tls";
@@ -126,7 +132,7 @@ export class Holder {
     await this.read(options, (from) => from.restore(fullId, target, base)).catch(async (error: unknown) => {
       if (!hasCode(error, "InternalError")) throw error;
       await rm(target, { recursive: true, force: true });
-      await this.relay(options, { [UNTIL_HEADER]: arrivedAt }, (from) => from.restore(fullId, target));
+      await this.open(options, { [UNTIL_HEADER]: arrivedAt }, (from) => from.restore(fullId, target));
     });
   }
 
@@ -139,7 +145,7 @@ export class Holder {
   }
 
   read<T>(options: HeldOptions, work: (repository: Repository) => Promise<T>): Promise<T> {
-    return this.relay(options, {}, work);
+    return this.open(options, {}, work);
   }
 
   /** Runs `work` as the repository's only writer. Throws Conflict while it has another one. */
@@ -147,24 +153,37 @@ export class Holder {
     const headers = { [WRITER_HEADER]: randomUUID() };
     await this.call("POST", `${options.path}/writer`, headers);
     try {
-      return await this.relay(options, headers, work);
+      return await this.open(options, headers, work);
     } finally {
       // A lease that is not released expires.
       await this.call("DELETE", `${options.path}/writer`, headers).catch(() => undefined);
     }
   }
 
-  /**
-   * Connects restic to the holder through a loopback port with a one-time password. restic reads the files of pods, so
-   * it must not have the node's key. A failure ends it, since it would retry for up to 15 minutes, unless the
-   * response marks the failure as transient.
-   */
-  private async relay<T>(
+  /** Runs `work` with a session key if there can be one. Otherwise restic opens the stored keys, or reports why not. */
+  private async open<T>(
     options: HeldOptions,
     own: OutgoingHttpHeaders,
     work: (repository: Repository) => Promise<T>,
   ): Promise<T> {
-    const key = await this.sessionKeyOf(options);
+    const { password, sessionKeys } = options;
+    const stored = sessionKeys && (await this.storedKeyOf(options));
+    const readMasterKey = () => this.relay(options, {}, stored, (repository) => repository.masterKey());
+    const key = stored && (await sessionKeys.get(this.node, stored, password, readMasterKey));
+    return this.relay(options, own, key, work);
+  }
+
+  /**
+   * Connects restic to the holder through a loopback port with a one-time password. restic reads the files of pods, so
+   * it must not have the node's key. A failure ends it, since it would retry for up to 15 minutes, unless the
+   * response marks the failure as transient. With `key`, restic sees that as the repository's only key.
+   */
+  private async relay<T>(
+    options: HeldOptions,
+    own: OutgoingHttpHeaders,
+    key: KeyFile | undefined,
+    work: (repository: Repository) => Promise<T>,
+  ): Promise<T> {
     const login = `restic:${randomUUID()}`;
     const expected = hash("sha256", `Basic ${btoa(login)}`);
     const failure = new AbortController();
@@ -217,40 +236,43 @@ export class Holder {
     }
   }
 
-  /** Returns undefined if the repository cannot be opened. restic then reads the stored keys, and reports why. */
-  private async sessionKeyOf({ sessionKeys, ...options }: HeldOptions): Promise<KeyFile | undefined> {
-    const stored = sessionKeys && (await this.storedKeyOf(options.path));
-    const open = () => this.read(options, (repository) => repository.masterKey());
-    return stored && sessionKeys.get(this.node, stored, options.password, open);
-  }
-
-  /** A holder shows one key for each repository. */
-  private async storedKeyOf(path: string): Promise<KeyFile | undefined> {
-    const listing = await this.exchange("GET", `${path}/keys/`, { accept: LISTING_TYPE });
-    const names = listing.status === 200 ? listing.body.toString().match(/\b[0-9a-f]{64}\b/g) : undefined;
+  /** Returns the repository's key, or undefined unless the holder lists and sends exactly one. */
+  private async storedKeyOf({ path, signal }: HeldOptions): Promise<KeyFile | undefined> {
+    const read = async (name: string): Promise<Buffer | undefined> => {
+      const request = { method: "GET", headers: { accept: LISTING_TYPE }, signal };
+      const { body, headers, status } = await this.exchange(`${path}/keys/${name}`, request);
+      if (status === 200) return body;
+      // restic creates a missing repository, and repeats its own request after a transient failure.
+      if (status === 404 || headers[RETRY_HEADER] !== undefined) return undefined;
+      throw errorFromResponse(status, body);
+    };
+    const names = (await read(""))?.toString().match(/\b[0-9a-f]{64}\b/g);
     if (names?.length !== 1) return undefined;
-    const [name] = names;
-    const { body, status } = await this.exchange("GET", `${path}/keys/${name}`);
-    return status === 200 ? { name, content: body } : undefined;
+    const content = await read(names[0]);
+    return content && { name: names[0], content };
   }
 
-  private async call<T>(method: string, path: string, headers?: OutgoingHttpHeaders): Promise<T> {
-    const { body, status } = await this.exchange(method, path, headers);
+  private async call<T>(method: string, path: string, headers: OutgoingHttpHeaders = {}): Promise<T> {
+    const { body, status } = await this.exchange(path, { method, headers });
     if (status !== 200) throw errorFromResponse(status, body);
     return JSON.parse(body.toString()) as T;
   }
 
+  /** Sends a request without a body, and reads the whole response. After an abort, throws its reason. */
   private async exchange(
-    method: string,
     path: string,
-    headers: OutgoingHttpHeaders = {},
-  ): Promise<{ status: number; body: Buffer }> {
-    const outgoing = this.send(path, { method, headers, agent: false, signal: AbortSignal.timeout(LISTING_MS) });
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      outgoing.on("error", (error) => reject(classified(error)));
-      outgoing.once("response", resolve).end();
+    { signal, ...request }: Pick<RequestOptions, "headers" | "method" | "signal">,
+  ): Promise<{ status: number; headers: IncomingHttpHeaders; body: Buffer }> {
+    const limit = AbortSignal.any([AbortSignal.timeout(LISTING_MS), ...(signal ? [signal] : [])]);
+    const outgoing = this.send(path, { ...request, agent: false, signal: limit });
+    return new Promise((resolve, reject) => {
+      const fail = (error: unknown): void => reject(signal?.aborted ? signal.reason : classified(error));
+      outgoing.on("error", fail).once("response", (response: IncomingMessage) => {
+        const { headers, statusCode } = response;
+        readAtMost(response, MAX_RESPONSE_BYTES).then((body) => resolve({ status: statusCode!, headers, body }), fail);
+      });
+      outgoing.end();
     });
-    return { status: response.statusCode!, body: await readAtMost(response, MAX_RESPONSE_BYTES) };
   }
 
   private send(path: string, options: RequestOptions): ClientRequest {

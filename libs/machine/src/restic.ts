@@ -158,10 +158,10 @@ export class Repository {
     throw new TriremeError("InternalError", `restic cannot open the repository: ${stderr.trim()}`, { reason });
   }
 
-  /** Returns the JSON of the key that encrypts all files, or undefined if the repository cannot be opened. */
+  /** Returns the secret JSON of the key that encrypts all files, or undefined if the repository cannot be opened. */
   async masterKey(): Promise<string | undefined> {
     const { code, stdout } = await this.start(["cat", "masterkey", "--quiet", "--no-lock"]);
-    return code === 0 ? stdout : undefined;
+    return code === 0 ? /^\{.*"encrypt".*^\}/ms.exec(stdout)?.[0] : undefined;
   }
 
   async create(): Promise<void> {

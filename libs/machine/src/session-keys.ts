@@ -1,7 +1,8 @@
 /**
- * Keys that open a restic repository at once. restic spends half a second of CPU time on the stored key at each start,
- * and a move starts it four times for each volume while visitors wait. A session key holds the same master key under
- * the same password, but takes no time to derive. It exists only in memory, and only the local restic sees it.
+ * Keys that open a restic repository without delay. At each start, restic spends half a second of CPU time on the
+ * stored key, and a move starts restic four times for each volume while visitors wait. A session key holds the same
+ * master key under the same password, but takes no time to derive. It exists only in the memory of this process, and
+ * only the local restic sees it.
  *
  * The formats are those of https://restic.readthedocs.io/en/stable/100_references.html#keys-encryption-and-mac.
  */
@@ -10,7 +11,7 @@ import { BoundedMap } from "@trireme/base";
 
 /** The lowest cost that restic accepts. */
 const KDF = { N: 2, r: 1, p: 1 };
-/** A key has less than 1 KiB. */
+/** Bounds the cache to about 4 MiB. */
 const MAX_KEYS = 4096;
 
 /** Node's type declarations lack this function so far. */
@@ -31,7 +32,7 @@ export class SessionKeys {
   /**
    * Returns the session key that stands for a stored key, or undefined if `open` finds no master key. It is remembered
    * by the stored key's content, so that it hides neither damage to that key nor a repository that was created again.
-   * `holder` keeps a hostile node from choosing the master key for the repository of another one.
+   * `holder` keeps a hostile node from choosing the master key for a repository on another node.
    */
   async get(
     holder: string,
@@ -53,7 +54,7 @@ export class SessionKeys {
 
 function keyFileOf(masterKey: string, password: string): KeyFile {
   const salt = randomBytes(64);
-  const data = seal(masterKey, scryptSync(password, salt, 64, KDF));
+  const data = seal(masterKey, scryptSync(password.trim(), salt, 64, KDF));
   const fields = { kdf: "scrypt", ...KDF, salt: salt.toString("base64"), data: data.toString("base64") };
   const content = Buffer.from(JSON.stringify(fields));
   return { name: hash("sha256", content), content };
