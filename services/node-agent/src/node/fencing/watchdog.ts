@@ -93,7 +93,7 @@ export class Watchdog {
     if ((statSync(this.file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity) > uptime() * 1000) return;
     const { error } = tryProgramSync(["sh", "-c", KILL, "trireme-fence", this.file], { stdio: "ignore" });
     if (error !== undefined) throw error;
-    this.log.warn("fencing deadline has passed, killed fenced pods");
+    this.log.warn("fencing deadline has passed, killed any fenced pods that still ran");
   }
 
   private pid(): number | undefined {
