@@ -58,6 +58,26 @@ it.each([
   });
 });
 
+function avoids(service: string): object {
+  const term = { labelSelector: { matchLabels: { [NAME_LABEL]: service } }, topologyKey: "host" };
+  return { affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
+}
+
+it.each([
+  { plain: "cordoned", ofNode: { unschedulable: true } },
+  { plain: "didn't match the pod's placement", ofPod: { nodeSelector: { disk: "fast" } } },
+  { plain: "had a pod that excludes this one", ofPod: avoids("db") },
+  { plain: "had a pod that excludes this one", ofOther: avoids("api") },
+])("has plain words for what the scheduler reports: $plain", async ({ plain, ofNode = {}, ofOther, ofPod = {} }) => {
+  const pods = [pod("api", ofPod, {}, { [WARM_UP_SECONDS]: "6" }), pod("db", { nodeName: "node1", ...ofOther })];
+  const metadata = { name: "node1", labels: { host: "node1" } };
+  const node = { kind: "Node", metadata, spec: ofNode, status: { allocatable: { pods: "9" } } };
+  const list = async (resource: unknown): Promise<KubeObject[]> =>
+    resource === PODS ? pods : resource === NODES ? [node] : [];
+  const { details } = diagnose(await gatherFacts(list, "shop", 0), PODS, pods[0]!);
+  expect(details).toEqual([expect.stringContaining(`node1: ${plain}`)]);
+});
+
 it("follows dependencies to a failed node, and stops at cycles", async () => {
   const waiting = (name: string, on: string): Pod =>
     pod(name, { schedulingGates: [{ name: DEPENDS_ON }] }, {}, { [DEPENDS_ON]: on });
