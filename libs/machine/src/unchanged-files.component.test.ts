@@ -78,6 +78,15 @@ it("reuses nothing after a truncated comparison, or from a tree with hard links"
   expect(await selectUnchanged(dir, complete)).toEqual(NO_REUSE);
 });
 
+it("bounds the patterns for a folder with many changes, and excludes only what it reuses", async () => {
+  sh("seq 4000 | xargs touch");
+  const changes = Array.from({ length: 1500 }, (_, i) => JSON.stringify({ path: `/${i + 1}`, modifier: "M" }));
+  const { excludes, paths } = await selectUnchanged(dir, [...changes, '{"message_type":"statistics"}'].join("\n"));
+  expect(excludes).toHaveLength(1000);
+  expect(paths).toEqual(excludes);
+  expect(paths.filter((path) => Number(path.slice(1)) <= 1500)).toEqual([]);
+});
+
 it("rejects a download that lacks a changed file", async () => {
   const completed = completeFromBase({ ...NO_REUSE, exceptions: ["/edited"] }, dir, dir);
   await expect(completed).rejects.toMatchObject({ code: "InternalError" });
