@@ -62,10 +62,12 @@ function keyFileOf(masterKey: string, password: string): KeyFile {
 
 /** Encrypts with AES-256 in counter mode, and authenticates with Poly1305-AES. Returns nonce, ciphertext and tag. */
 function seal(plaintext: string, key: Buffer): Buffer {
-  const [encryption, k, r] = [key.subarray(0, 32), key.subarray(32, 48), key.subarray(48)];
+  const encryptionKey = key.subarray(0, 32);
+  const padKey = key.subarray(32, 48);
+  const hashKey = key.subarray(48);
   const nonce = randomBytes(16);
-  const ciphertext = createCipheriv("aes-256-ctr", encryption, nonce).update(plaintext);
-  const pad = createCipheriv("aes-128-ecb", k, null).update(nonce);
-  const mac = createMac("poly1305", Buffer.concat([r, pad]));
+  const ciphertext = createCipheriv("aes-256-ctr", encryptionKey, nonce).update(plaintext);
+  const pad = createCipheriv("aes-128-ecb", padKey, null).update(nonce);
+  const mac = createMac("poly1305", Buffer.concat([hashKey, pad]));
   return Buffer.concat([nonce, ciphertext, mac.update(ciphertext).final()]);
 }
