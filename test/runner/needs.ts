@@ -112,6 +112,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],
   "test/integration/repositories-versioned.test.ts": ["containers", "mount", ...VERSIONED_BUCKET],
   "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],
+  "test/integration/repositories-keys.test.ts": ["containers", "mount", "rclone", "restic"],
   "test/integration/runtime-change.test.ts": [...CLUSTER, ...SYSTEM_RUNTIME],
   "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
   "test/integration/state-repository.test.ts": ["containers", "mount", "restic"],

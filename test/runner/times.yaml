@@ -201,6 +201,7 @@ test/integration/quotas.test.ts: 1
 test/integration/rbac.test.ts: 15
 test/integration/repositories-bucket.test.ts: 48
 test/integration/repositories-forged.test.ts: 22
+test/integration/repositories-keys.test.ts: 17
 test/integration/repositories-links.test.ts: 53
 test/integration/repositories-versioned.test.ts: unmeasured
 test/integration/repositories.test.ts: 111
