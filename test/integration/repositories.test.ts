@@ -194,9 +194,9 @@ it("a server removes former holders, then deleted projects, but no other project
   expect(count(join(offSite, "volumes/shop/db"))).toBe(2);
 });
 
-it("a prune is refused if a blob has a false copy", async () => {
-  const repository = open("forged");
-  const dir = join(offSite, "forged");
+it.for(["first", "repeated"])("a %s prune is refused if a blob has a false copy", async (attempt) => {
+  const repository = open(`forged-${attempt}`);
+  const dir = join(offSite, `forged-${attempt}`);
   const packs = (): string[] => fs.globSync(`${dir}/data/*/*`);
   await repository.save(join(work, "data"), "rows");
   const good = packs();
@@ -208,6 +208,8 @@ it("a prune is refused if a blob has a false copy", async () => {
     .filter((pack) => !good.includes(pack))
     .toSorted((a, b) => fs.statSync(a).size - fs.statSync(b).size);
   fs.writeFileSync(forged!, "forged", { flag: "r+" });
+  // An interrupted prune may have deleted the snapshot already.
+  if (attempt === "repeated") await repository.run(["forget", id]);
   await expect(repository.forget([id])).rejects.toThrow("restic check failed");
   expect(packs()).toEqual(expect.arrayContaining(good));
 });

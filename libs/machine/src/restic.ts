@@ -200,14 +200,21 @@ export class Repository {
     if (outcome.code !== 0 || !/modified (?:tags on )?1 snapshot/.test(outcome.stdout)) throw failure(args, outcome);
   }
 
-  /** Deletes snapshots, and the data that only they use. */
+  /** Deletes snapshots, and all data that no other snapshot uses. Ignores the snapshots that are already gone. */
   async forget(ids: readonly string[]): Promise<void> {
-    const plan = await this.run(["forget", "--prune", "--dry-run", "--verbose=2", ...ids.slice(0, MAX_IDS)]);
-    // A prune keeps any one copy of a blob, and a node can append a false copy.
-    if (/^duplicates:/m.test(plan)) await this.run(["check", "--quiet", "--read-data", "--with-cache"]);
     // Repacking needs room, so it comes last.
-    await this.run(["forget", "--quiet", "--prune", "--max-repack-size=0", ...ids.slice(0, MAX_IDS)]);
-    await this.run(["prune", "--quiet"]);
+    const prunes = [["forget", "--prune", "--max-repack-size=0", ...ids.slice(0, MAX_IDS)], ["prune"]];
+    let isChecked = false;
+    // Each prune has its own plan, since the first one prunes nothing if its snapshots are already gone.
+    for (const args of prunes) {
+      const plan = await this.run([...args, "--dry-run", "--verbose=2"]);
+      // A prune keeps any one copy of a blob, and a node can append a false copy.
+      if (!isChecked && /^duplicates:/m.test(plan)) {
+        await this.run(["check", "--quiet", "--read-data", "--with-cache"]);
+        isChecked = true;
+      }
+      await this.run([...args, "--quiet"]);
+    }
   }
 
   /** Returns snapshots, newest first. Like `restore`, it takes no lock, so that no lock can prevent it. */
