@@ -166,19 +166,19 @@ export {
   runtimeFolders,
   runtimeSetting,
 } from "./pinned-runtime.ts";
+export { type HeldOptions, type HeldRepository, type HeldSnapshot, Holder, type OffSite, gatewayOf } from "./holder.ts";
+export { Rclone, type RcloneResponse } from "./rclone.ts";
 export {
-  type HeldOptions,
-  type HeldRepository,
-  type HeldSnapshot,
-  Holder,
-  type OffSite,
+  LISTING_TYPE,
+  REPOSITORY_FILE,
+  REPOSITORY_LISTING,
   RETRY_HEADER,
-  gatewayOf,
   UNTIL_HEADER,
   WRITER_HEADER,
-} from "./holder.ts";
-export { Rclone, type RcloneResponse } from "./rclone.ts";
-export { REPOSITORY_FILE, REPOSITORY_LISTING, respondWith, storedPathOf, uploadOf } from "./rest-protocol.ts";
+  respondWith,
+  storedPathOf,
+  uploadOf,
+} from "./rest-protocol.ts";
 export { Repository, STALE_LOCK_MS, type Snapshot } from "./restic.ts";
 export { SessionKeys } from "./session-keys.ts";
 export { readPodNamespace, writePodNamespace } from "./pod-namespaces.ts";

@@ -6,6 +6,14 @@ import { TriremeError } from "@trireme/base";
 
 export const REPOSITORY_FILE = /^(?:config|(?:data|index|keys|locks|snapshots)\/[0-9a-f]{64})$/;
 export const REPOSITORY_LISTING = /^(?:data|index|keys|locks|snapshots)\/$/;
+/** The version of the protocol in which a listing has the name and the size of each file. */
+export const LISTING_TYPE = "application/vnd.x.restic.rest.v2";
+/** The header that identifies the one writer of a repository. */
+export const WRITER_HEADER = "trireme-writer";
+/** The header that hides the index files that nodes have appended after a time. */
+export const UNTIL_HEADER = "trireme-until";
+/** The header of a failure after which restic repeats its request. */
+export const RETRY_HEADER = "retry-after";
 /** restic's largest pack has 128 MiB. */
 const MAX_FILE_BYTES = 160 * 1024 * 1024;
 

@@ -8,6 +8,7 @@ import { pipeline } from "node:stream/promises";
 import { Semaphore, TriremeError, hasCode } from "@trireme/base";
 import { REPOSITORIES_PATH } from "@trireme/contracts";
 import {
+  LISTING_TYPE,
   REPOSITORY_FILE,
   REPOSITORY_LISTING,
   RETRY_HEADER,
@@ -98,7 +99,7 @@ export class Gateway {
       if (type === "index" && writer?.indexes && files.some(({ name }) => !writer.indexes!.has(name)))
         throw new TriremeError("Conflict", "a node has written to the repository during the prune");
       const until = type === "index" ? headers[UNTIL_HEADER] : undefined;
-      response.setHeader("content-type", "application/vnd.x.restic.rest.v2");
+      response.setHeader("content-type", LISTING_TYPE);
       return until === undefined ? files : indexesAt(scope, files, Number(until));
     }
     if (access === "read") throw new TriremeError("Forbidden", "the calling node may only read this repository");

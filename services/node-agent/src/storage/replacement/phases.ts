@@ -54,7 +54,7 @@ interface Member extends Switch {
 const DRAFT = "draft";
 /** How often free space is checked while a folder is filled. A snapshot may have no size. */
 const ROOM_CHECK_MS = 1000;
-/** The volumes that a move transfers at once while visitors wait. Even for no change, restic takes seconds to start. */
+/** The volumes that a move transfers at once while visitors wait. Each takes a second even without a change. */
 const MAX_FINAL_TRANSFERS = 2;
 
 /** One attempt at the current phase. */
