@@ -205,9 +205,10 @@ export class Repository {
     // Repacking needs room, so it comes last.
     const prunes = [["forget", "--prune", "--max-repack-size=0", ...ids.slice(0, MAX_IDS)], ["prune"]];
     let isChecked = false;
-    // Each prune has its own plan, since the first one prunes nothing if its snapshots are already gone.
     for (const args of prunes) {
       const plan = await this.run([...args, "--dry-run", "--verbose=2"]);
+      // The first command plans no prune if its snapshots are gone. It would still prune if a node put one back.
+      if (!/^to delete:/m.test(plan)) continue;
       // A prune keeps any one copy of a blob, and a node can append a false copy.
       if (!isChecked && /^duplicates:/m.test(plan)) {
         await this.run(["check", "--quiet", "--read-data", "--with-cache"]);
