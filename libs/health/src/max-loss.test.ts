@@ -1,6 +1,6 @@
-import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
+import { HOSTNAME_LABEL, type Node, type PersistentVolume } from "@trireme/api";
 import * as x from "@trireme/contracts";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 
 const copy = { id: "0a", at: START, bytes: 1, holder: "node2" };
@@ -60,7 +60,46 @@ it("names the writes that a failover has left behind, until their folder is dele
   const nodes = new Map([["node1", { ...back, metadata: { ...back.metadata, annotations } }], node("node2")]);
   const fix = `run \`tar -czf uploads.tgz -C /l/_set-aside/pv/_unsaved_${at(0)}_${at(120)}/old --newer ${at(0)} .\` on node1`;
   expect(alertsOf(moved, { nodes }, 0)).toMatchObject([{ reason, fix }]);
-  expect(alertsOf(moved, {}, 0)).toEqual([]);
+});
+
+describe("the writes that a failover has left on a node that returns", () => {
+  const lost = { from: START - 120_000, to: START };
+  const moved = volume(FRESH, {}, "node2");
+  moved.status!.data!.ended = [{ epoch: 0, home: "node1", outcome: "Abandoned", at: START, lost }];
+  const facts = { workloads: [], pods: [], routes: [], volumes: [moved] };
+  const [, ready] = node("node1");
+  const withNode = (one: Node) => ({ ...facts, nodes: new Map([["node1", one], node("node2")]) });
+  const lostAgain = withNode({
+    ...ready,
+    status: { conditions: [{ type: "Ready", status: "Unknown", lastTransitionTime: at(90) }] },
+  });
+  const named = (place: string) => [{ reason: expect.stringContaining(place) }];
+  const writesIn = ({ report }: World) => report.alerts!.filter(({ type }) => type === "WritesSetAside");
+
+  it.each([
+    ["after", 60],
+    ["during", 0],
+  ])("stay named if it returns %s the failover, and is lost again before its report", (_, seconds) => {
+    const world = new World();
+    if (seconds > 0) world.run(seconds, { ...facts, nodes: LOST });
+    expect(writesIn(world.run(30, withNode(ready)))).toMatchObject(named("has not reported its folder yet"));
+    expect(writesIn(world.run(600, lostAgain))).toMatchObject(named("which is down"));
+  });
+
+  it("are no longer named if it stays, and has no folder to report", () => {
+    const world = new World().run(60, { ...facts, nodes: LOST });
+    expect(writesIn(world.run(180, withNode(ready)))).toEqual([]);
+    expect(writesIn(world.run(60, lostAgain))).toEqual([]);
+  });
+
+  it("are no longer named once the reported folder is deleted", () => {
+    const annotations = { [x.SET_ASIDE]: `pv/${x.permanentId(lost)}` };
+    const world = new World().run(60, { ...facts, nodes: LOST });
+    world.run(5, withNode({ ...ready, metadata: { ...ready.metadata, annotations } }));
+    expect(writesIn(world)).toMatchObject(named("until you delete it"));
+    expect(writesIn(world.run(20, withNode(ready)))).toEqual([]);
+    expect(writesIn(world.run(60, lostAgain))).toEqual([]);
+  });
 });
 
 it("reports a folder that no failover explains", () => {

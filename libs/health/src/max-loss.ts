@@ -1,4 +1,4 @@
-import { type PersistentVolume, findCondition, formatTime } from "@trireme/api";
+import { type Node, type PersistentVolume, findCondition, formatTime } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import {
   type LostWrites,
@@ -22,6 +22,12 @@ import { quoted } from "./text.ts";
 
 /** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
 const DELAY_MS = { stale: 60_000, stuck: 10_000 };
+const REPORT_MS = {
+  /** This soon after a failover, its alert begins even if the old node is already back. */
+  firstNotice: 10_000,
+  /** A node that has been ready for this long has stopped the old pods, and has reported their folder if it has one. */
+  afterReturn: 120_000,
+};
 
 /** Returns the writes that are not in the folder that counts. */
 export function maxLossFindings(context: Context): Finding[] {
@@ -83,9 +89,47 @@ function conflictFinding(volume: PersistentVolume): Finding[] {
 }
 
 function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
+  const reported = [...context.nodes.values()].flatMap((node) => reportedFindings(node, volume));
+  const awaited = awaitedFinding(context, volume).filter(({ id }) => !reported.some((one) => one.id === id));
+  return [...awaited, ...reported];
+}
+
+/** Returns the folders that a node has set aside. */
+function reportedFindings(node: Node, volume: PersistentVolume): Finding[] {
   const { name } = volume.metadata;
   const claim = volume.spec.claimRef?.name;
-  const findingOf = ({ from, node, to }: LostWrites, place: string, fix: string): Finding => ({
+  return setAsideOn(node, name).map((one) => {
+    const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${name}/${permanentId(one)}/${SET_ASIDE_DATA}`;
+    const newer = one.from === 0 ? "" : ` --newer ${formatTime(one.from)}`;
+    const pack = `${sh`tar -czf ${`${claim}.tgz`} -C ${path}`}${newer} .`;
+    const use = one.from === 0 ? "; if you trust its content, import the archive with --replace" : "";
+    const fix = `run \`${pack}\` on ${one.node}${use}`;
+    return lostFinding(volume, one, "in a folder that stays until you delete it", fix);
+  });
+}
+
+/**
+ * Returns the writes that the last failover has left behind, until their node has had time to report its folder.
+ * A node that returns may be lost again before it has reported anything.
+ */
+function awaitedFinding({ nodes, raised, timers }: Context, volume: PersistentVolume): Finding[] {
+  const { at = 0, home = "", lost } = recordOf(volume).ended?.findLast((one) => one.lost) ?? {};
+  const node = nodes.get(home);
+  if (lost === undefined || node === undefined) return [];
+  const { status, lastTransitionTime = "" } = findCondition(node.status, "Ready") ?? {};
+  const place = status === "Unknown" ? "which is down" : "which has not reported its folder yet";
+  const finding = lostFinding(volume, { node: home, ...lost }, place, sh`tri why ${`node/${home}`}`);
+  const hasStayedAway = status === "Unknown" && Date.parse(lastTransitionTime) <= at;
+  if (hasStayedAway || !timers.hasPassed(at + REPORT_MS.firstNotice)) return [finding];
+  // The node's report gives the alert another fix, and from then on decides when the alert ends.
+  const isAwaited = raised.get(finding.id)?.fix === finding.fix;
+  if (!isAwaited) return [];
+  return status === "True" && timers.hasLasted(`returned/${finding.id}`, REPORT_MS.afterReturn) ? [] : [finding];
+}
+
+function lostFinding(volume: PersistentVolume, { from, node, to }: LostWrites, place: string, fix: string): Finding {
+  const claim = volume.spec.claimRef?.name;
+  return {
     id: `writes/${claim}/${node}/${formatTime(from || to)}`,
     type: "WritesSetAside",
     severity: "Warning",
@@ -96,24 +140,5 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
         : `what ${node} wrote from ${formatTime(from)} to ${formatTime(to)} at the latest is only on ${node}, ${place}`,
     fix,
     delayMs: 0,
-  });
-  const { at = 0, home = "", lost } = recordOf(volume).ended?.findLast((one) => one.lost) ?? {};
-  // A node that has returned since then reports its folders itself.
-  const isAway = ({ node }: LostWrites): boolean => {
-    const { status, lastTransitionTime = "" } = findCondition(context.nodes.get(node)?.status, "Ready") ?? {};
-    return status === "Unknown" && Date.parse(lastTransitionTime) <= at;
   };
-  const away = (lost ? [{ node: home, ...lost }] : []).filter(isAway);
-  return [
-    ...away.map((one) => findingOf(one, "which is down", sh`tri why ${`node/${one.node}`}`)),
-    ...[...context.nodes.values()].flatMap((node) =>
-      setAsideOn(node, name).map((one) => {
-        const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${name}/${permanentId(one)}/${SET_ASIDE_DATA}`;
-        const newer = one.from === 0 ? "" : ` --newer ${formatTime(one.from)}`;
-        const pack = `${sh`tar -czf ${`${claim}.tgz`} -C ${path}`}${newer} .`;
-        const use = one.from === 0 ? "; if you trust its content, import the archive with --replace" : "";
-        return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}${use}`);
-      }),
-    ),
-  ];
 }
