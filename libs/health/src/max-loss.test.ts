@@ -64,8 +64,8 @@ it("names the writes that a failover has left behind, until their folder is dele
 
 describe("the writes that a failover has left on a node that returns", () => {
   const lost = { from: START - 120_000, to: START };
-  const moved = volume(FRESH, {}, "node2");
-  moved.status!.data!.ended = [{ epoch: 0, home: "node1", outcome: "Abandoned", at: START, lost }];
+  const ended = { epoch: 0, home: "node1", outcome: "Abandoned", at: START, lost } as const;
+  const moved = x.withRecord(volume(FRESH, {}, "node2"), { ended: [ended] });
   const facts = { workloads: [], pods: [], routes: [], volumes: [moved] };
   const [, ready] = node("node1");
   const withNode = (one: Node) => ({ ...facts, nodes: new Map([["node1", one], node("node2")]) });
@@ -84,6 +84,26 @@ describe("the writes that a failover has left on a node that returns", () => {
     if (seconds > 0) world.run(seconds, { ...facts, nodes: LOST });
     expect(writesIn(world.run(30, withNode(ready)))).toMatchObject(named("has not reported its folder yet"));
     expect(writesIn(world.run(600, lostAgain))).toMatchObject(named("which is down"));
+  });
+
+  it("stay named while a move of the volume keeps it from reporting", () => {
+    const operation = { phase: "Sending", source: "move" } as x.Replacement;
+    const world = new World().run(60, { ...facts, nodes: LOST });
+    world.run(600, { ...withNode(ready), volumes: [x.withRecord(moved, { operation })] });
+    expect(writesIn(world)).toMatchObject(named("has not reported its folder yet"));
+  });
+
+  it("stay named after a second failover", () => {
+    const second = { ...ended, epoch: 1, home: "node3", lost: { from: START, to: START + 1000 } };
+    const nodes = new Map([...LOST, node("node3", "Unknown")]);
+    const volumes = [x.withRecord(moved, { ended: [ended, second] })];
+    const world = new World().run(60, { ...facts, nodes, volumes });
+    expect(writesIn(world)).toMatchObject([...named("only on node1"), ...named("only on node3")]);
+  });
+
+  it("are not named again because a wrong clock has dated the failover in the future", () => {
+    const volumes = [x.withRecord(moved, { ended: [{ ...ended, at: START + 86_400_000 }] })];
+    expect(writesIn(new World().run(60, { ...withNode(ready), volumes }))).toEqual([]);
   });
 
   it("are no longer named if it stays, and has no folder to report", () => {

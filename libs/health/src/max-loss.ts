@@ -1,9 +1,11 @@
-import { type Node, type PersistentVolume, findCondition, formatTime } from "@trireme/api";
+import { type EndedEpoch, type Node, type PersistentVolume, findCondition, formatTime } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
 import {
   type LostWrites,
   SET_ASIDE_DATA,
   SET_ASIDE_FOLDER,
+  activeReplacementOf,
   conflictCommand,
   copyRecordOf,
   copyRestoreCommand,
@@ -90,8 +92,8 @@ function conflictFinding(volume: PersistentVolume): Finding[] {
 
 function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
   const reported = [...context.nodes.values()].flatMap((node) => reportedFindings(node, volume));
-  const awaited = awaitedFinding(context, volume).filter(({ id }) => !reported.some((one) => one.id === id));
-  return [...awaited, ...reported];
+  const awaited = (recordOf(volume).ended ?? []).flatMap((ended) => awaitedFinding(context, volume, ended));
+  return [...awaited.filter(({ id }) => !reported.some((one) => one.id === id)), ...reported];
 }
 
 /** Returns the folders that a node has set aside. */
@@ -109,22 +111,33 @@ function reportedFindings(node: Node, volume: PersistentVolume): Finding[] {
 }
 
 /**
- * Returns the writes that the last failover has left behind, until their node has had time to report its folder.
- * A node that returns may be lost again before it has reported anything.
+ * Returns the writes that a failover has left behind, until their node has had time to report its folder. A node that
+ * returns may be lost again before it has reported anything.
  */
-function awaitedFinding({ nodes, raised, timers }: Context, volume: PersistentVolume): Finding[] {
-  const { at = 0, home = "", lost } = recordOf(volume).ended?.findLast((one) => one.lost) ?? {};
+function awaitedFinding(
+  context: Context,
+  volume: PersistentVolume,
+  { at = 0, home = "", lost }: EndedEpoch,
+): Finding[] {
+  const { nodes, now, raised, timers } = context;
   const node = nodes.get(home);
   if (lost === undefined || node === undefined) return [];
   const { status, lastTransitionTime = "" } = findCondition(node.status, "Ready") ?? {};
   const place = status === "Unknown" ? "which is down" : "which has not reported its folder yet";
   const finding = lostFinding(volume, { node: home, ...lost }, place, sh`tri why ${`node/${home}`}`);
   const hasStayedAway = status === "Unknown" && Date.parse(lastTransitionTime) <= at;
-  if (hasStayedAway || !timers.hasPassed(at + REPORT_MS.firstNotice)) return [finding];
+  const isRecent = !isFuture(at, now) && !timers.hasPassed(at + REPORT_MS.firstNotice);
+  if (hasStayedAway || isRecent) return [finding];
   // The node's report gives the alert another fix, and from then on decides when the alert ends.
-  const isAwaited = raised.get(finding.id)?.fix === finding.fix;
-  if (!isAwaited) return [];
-  return status === "True" && timers.hasLasted(`returned/${finding.id}`, REPORT_MS.afterReturn) ? [] : [finding];
+  if (raised.get(finding.id)?.fix !== finding.fix) return [];
+  const canReport = status === "True" && !isChanging(volume);
+  return canReport && timers.hasLasted(`returned/${finding.id}`, REPORT_MS.afterReturn) ? [] : [finding];
+}
+
+/** Whether the record may yet change whose data counts. Until then, no node sets its folder aside. */
+function isChanging(volume: PersistentVolume): boolean {
+  const { check, isTorn } = recordOf(volume);
+  return activeReplacementOf(volume) !== undefined || isTorn === true || check !== undefined;
 }
 
 function lostFinding(volume: PersistentVolume, { from, node, to }: LostWrites, place: string, fix: string): Finding {
