@@ -103,7 +103,9 @@ function* falseReports(world: World, project: Project): Generator<Error> {
   for (const { claim, isBeforeRestore, machine, rows } of world.ledger.remainders) {
     if (rows.length === 0 || !claims.includes(claim) || !world.machines.includes(machine)) continue;
     if (isBeforeRestore && machine === world.lost?.machine) continue;
-    const words = [claim.split("/")[1]!, machine.name];
+    // A machine that is up must report the folder itself.
+    const place = machine === world.lost?.machine ? [] : ["in a folder"];
+    const words = [claim.split("/")[1]!, machine.name, ...place];
     const alerts = report?.alerts?.filter(({ type }) => type === "WritesSetAside") ?? [];
     if (!alerts.some(({ reason, summary }) => words.every((word) => `${summary} ${reason}`.includes(word))))
       yield violation(

@@ -11,6 +11,7 @@ import {
 } from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import { isOnLostNode } from "@trireme/contracts";
 import type { Informer } from "@trireme/controller";
 import { hasPredecessor } from "../../../../services/node-agent/src/model/predecessor.ts";
 import type { EnvironmentSources } from "../../../../services/node-agent/src/model/spec/environment.ts";
@@ -187,6 +188,7 @@ export class Kubelet {
       const isReady = container !== undefined && container.process.isAlive && container.isReady;
       const isReported =
         pod.status?.phase === "Running" &&
+        !isOnLostNode(pod) &&
         isPodReady(pod) === isReady &&
         isConditionTrue(pod.status, "ContainersReady") === isReady;
       if (container !== undefined && !isReported)
