@@ -1,6 +1,6 @@
 Temporary files, locks and markers of its own:
   - libs/machine/src/processes/{containerd-drop-ins,process-id}.ts
-  - libs/machine/src/{cgroups,holder,pinned-runtime,unchanged-files}.ts
+  - libs/machine/src/{cgroups,holders/holder,pinned-runtime,unchanged-files}.ts
   - libs/system/src/state-file.ts
   - libs/telemetry/src/profiling.ts
   - libs/fixtures/src/*.ts

@@ -166,7 +166,14 @@ export {
   runtimeFolders,
   runtimeSetting,
 } from "./pinned-runtime.ts";
-export { type HeldOptions, type HeldRepository, type HeldSnapshot, Holder, type OffSite, gatewayOf } from "./holder.ts";
+export {
+  type HeldOptions,
+  type HeldRepository,
+  type HeldSnapshot,
+  Holder,
+  type OffSite,
+  gatewayOf,
+} from "./holders/holder.ts";
 export { Rclone, type RcloneResponse } from "./rclone.ts";
 export {
   LISTING_TYPE,
@@ -178,9 +185,9 @@ export {
   respondWith,
   storedPathOf,
   uploadOf,
-} from "./rest-protocol.ts";
+} from "./holders/rest-protocol.ts";
 export { Repository, STALE_LOCK_MS, type Snapshot } from "./restic.ts";
-export { SessionKeys } from "./session-keys.ts";
+export { SessionKeys } from "./holders/session-keys.ts";
 export { readPodNamespace, writePodNamespace } from "./pod-namespaces.ts";
 export { inCgroups } from "./job-cgroups.ts";
 export { dependent } from "./watched-process.ts";

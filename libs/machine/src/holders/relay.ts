@@ -4,9 +4,9 @@ import { type IncomingMessage, type OutgoingHttpHeaders, createServer } from "no
 import type { AddressInfo } from "node:net";
 import { readAtMost } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
-import { type HolderEndpoint, MAX_RESPONSE_BYTES, MAX_SILENCE_MS, classified } from "./holder-endpoint.ts";
+import { type HolderEndpoint, MAX_RESPONSE_BYTES, MAX_SILENCE_MS, classified } from "./endpoint.ts";
 import { LISTING_TYPE, RETRY_HEADER } from "./rest-protocol.ts";
-import { Repository, type RepositoryOptions } from "./restic.ts";
+import { Repository, type RepositoryOptions } from "../restic.ts";
 import type { KeyFile } from "./session-keys.ts";
 
 /** The headers that restic needs. Others, such as Trailer, make `writeHead` throw. */

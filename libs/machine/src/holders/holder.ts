@@ -5,12 +5,12 @@ import { hasCode } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
 import { type OffSiteAccess, isPeerPath } from "@trireme/contracts";
 import { checkApiserver } from "@trireme/pki";
-import { HolderEndpoint, LISTING_MS, type Target } from "./holder-endpoint.ts";
-import { type RelayOptions, withRelay } from "./holder-relay.ts";
+import { HolderEndpoint, LISTING_MS, type Target } from "./endpoint.ts";
+import { type RelayOptions, withRelay } from "./relay.ts";
 import { LISTING_TYPE, RETRY_HEADER, UNTIL_HEADER, WRITER_HEADER } from "./rest-protocol.ts";
-import type { Repository, Snapshot } from "./restic.ts";
+import type { Repository, Snapshot } from "../restic.ts";
 import type { KeyFile, SessionKeys } from "./session-keys.ts";
-import type { RestoreBase } from "./unchanged-files.ts";
+import type { RestoreBase } from "../unchanged-files.ts";
 
 /** The tolerated difference between the clocks of two nodes. */
 const SKEW_MS = 5 * 60_000;
