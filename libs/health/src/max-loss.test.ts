@@ -1,4 +1,4 @@
-import { HOSTNAME_LABEL, type Node, type PersistentVolume } from "@trireme/api";
+import { type EndedEpoch, HOSTNAME_LABEL, type Node, type PersistentVolume } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
@@ -65,7 +65,12 @@ it("names the writes that a failover has left behind, until their folder is dele
 describe("the writes that a failover has left on a node that returns", () => {
   const lost = { from: START - 120_000, to: START };
   const ended = { epoch: 0, home: "node1", outcome: "Abandoned", at: START, lost } as const;
-  const moved = x.withRecord(volume(FRESH, {}, "node2"), { ended: [ended] });
+  const after = (...epochs: EndedEpoch[]): PersistentVolume => {
+    const one = volume(FRESH, {}, "node2");
+    one.status!.data!.ended = epochs;
+    return one;
+  };
+  const moved = after(ended);
   const facts = { workloads: [], pods: [], routes: [], volumes: [moved] };
   const [, ready] = node("node1");
   const withNode = (one: Node) => ({ ...facts, nodes: new Map([["node1", one], node("node2")]) });
@@ -96,13 +101,13 @@ describe("the writes that a failover has left on a node that returns", () => {
   it("stay named after a second failover", () => {
     const second = { ...ended, epoch: 1, home: "node3", lost: { from: START, to: START + 1000 } };
     const nodes = new Map([...LOST, node("node3", "Unknown")]);
-    const volumes = [x.withRecord(moved, { ended: [ended, second] })];
+    const volumes = [after(ended, second)];
     const world = new World().run(60, { ...facts, nodes, volumes });
     expect(writesIn(world)).toMatchObject([...named("only on node1"), ...named("only on node3")]);
   });
 
   it("are not named again because a wrong clock has dated the failover in the future", () => {
-    const volumes = [x.withRecord(moved, { ended: [{ ...ended, at: START + 86_400_000 }] })];
+    const volumes = [after({ ...ended, at: START + 86_400_000 })];
     expect(writesIn(new World().run(60, { ...withNode(ready), volumes }))).toEqual([]);
   });
 
