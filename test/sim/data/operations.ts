@@ -1,5 +1,5 @@
 import * as api from "@trireme/api";
-import { TriremeError, ignoring, pollUntil, retryUntil, sleep } from "@trireme/base";
+import { TriremeError, ignoring, pollUntil, repeat, retryUntil, sleep } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import { SNAPSHOT_TAGS, isConfirmed, recordOf } from "@trireme/contracts";
 import {
@@ -30,6 +30,8 @@ type Operation = (world: World, project: Project, begin: (steps: number) => void
 
 /** The operations that the restored state of a cluster lacks. */
 const BEFORE_CLUSTER_RESTORE = ["failover", "failover", "move", "restore", "change of standbys", "release"] as const;
+/** How often the place of a moving volume is observed. Any failover takes longer. */
+const OBSERVE_MS = 1000;
 /** The timeline already has the progress of operations. */
 const quiet = (): void => {};
 const failure = (message = ""): TriremeError => new TriremeError("Conflict", message);
@@ -106,7 +108,7 @@ const OPERATIONS: Record<OperationName, Operation> = {
   },
 
   async move(world, preferred, begin) {
-    const { note, prng } = world.context;
+    const { note, prng, time } = world.context;
     const moves = world
       .services()
       .flatMap(({ claims, project, service }) =>
@@ -118,9 +120,16 @@ const OPERATIONS: Record<OperationName, Operation> = {
     const { name, project, service } = pick(prng, own.length > 0 ? own : moves);
     note(`USER: moves ${project.name}/${service.name} to ${name}`);
     begin(20 * service.volumes.length);
-    await moveClaims(world.client, project.name, service.volumes, name, quiet);
-    const left = claimsOf(project, service).find((claim) => world.homeOf(claim)?.name !== name);
-    if (left !== undefined) throw violation("reports are true", `a move has succeeded, but ${left} is not on ${name}`);
+    // A failover may take the volumes away again while the command still waits for their pods.
+    let hasArrived = false;
+    const observe = async (): Promise<void> => {
+      hasArrived ||= claimsOf(project, service).every((claim) => world.homeOf(claim)?.name === name);
+    };
+    const ended = new AbortController();
+    repeat(time, ended.signal, () => OBSERVE_MS, observe);
+    await moveClaims(world.client, project.name, service.volumes, name, quiet).finally(() => ended.abort());
+    await observe();
+    if (!hasArrived) throw violation("reports are true", `a move has succeeded, but has never reached ${name}`);
   },
 
   async clone(world, project, begin) {
