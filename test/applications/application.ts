@@ -22,8 +22,6 @@ export interface Application {
   readonly needsCorrection?: boolean;
   /** Whether its services must start within the time for which visitors wait, and so fail no page. */
   readonly startsWithinWait?: boolean;
-  /** Whether a drain may outlast the wait, which is a known defect. No request may fail other than by its timeout. */
-  readonly drainMayTimeOut?: boolean;
   /** Installs and starts it under Docker, as its makers describe. `shell` is in the project's folder. */
   install(shell: Shell, browser: Browser): Promise<void>;
   /** Starts a session. Throws if that fails. */

@@ -19,8 +19,21 @@ import { Visitor } from "./visitor.ts";
 const MAX_LOSS_MS = 120_000;
 const HEALTHY_MS = 420_000;
 const FIRST_WRITE_MS = 60_000;
-const CURL_TIMEOUT = "curl: (28)";
-const STARTS_SLOWLY = "may need longer to start than visitors wait";
+
+/** Each event leaves the files and the machines as it has found them. */
+const PLANNED_EVENTS: [string, (site: Site, application: Application, visitor: Visitor) => Promise<unknown>][] = [
+  [
+    "two releases",
+    async (site, { goodRelease }) => {
+      for (const edits of [[goodRelease], []]) {
+        await site.writeCompose(...edits);
+        expect(await site.tri.ok("tri up")).toMatch(/: image .* -> [^]*revision \d+ is running/);
+      }
+    },
+  ],
+  // A waiting visitor repeats its SYN only every few seconds, and would otherwise meet the wait of the next drain too.
+  ["a drain of each machine", (site, _, visitor) => site.drainEach(() => visitor.nextWrite())],
+];
 
 describe.each(readdirSync(PROJECTS))("%s", (name) => {
   let application: Application, lab: Lab, site: Site, visitor: Visitor;
@@ -122,24 +135,9 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
     await visitor.verify();
   });
 
-  it("fails no page in two releases", async ({ skip }) => {
-    skip(!application.startsWithinWait, STARTS_SLOWLY);
-    const failures = await visitor.failuresDuring(async () => {
-      for (const edits of [[application.goodRelease], []]) {
-        await site.writeCompose(...edits);
-        expect(await site.tri.ok("tri up")).toMatch(/: image .* -> [^]*revision \d+ is running/);
-      }
-    });
-    expect(failures).toEqual([]);
-    await visitor.verify();
-  });
-
-  it("fails no page in a drain of each machine, except by a known timeout", async ({ skip }) => {
-    skip(!application.startsWithinWait, STARTS_SLOWLY);
-    // A waiting visitor repeats its SYN only every few seconds, and would otherwise meet the next drain's wait too.
-    const failures = await visitor.failuresDuring(() => site.drainEach(() => visitor.nextWrite()));
-    const isKnown = (failure: string) => application.drainMayTimeOut === true && failure.includes(CURL_TIMEOUT);
-    expect(failures.filter((failure) => !isKnown(failure))).toEqual([]);
+  it.for(PLANNED_EVENTS)("fails no page in %s", async ([, commands], { skip }) => {
+    skip(!application.startsWithinWait, "may need longer to start than visitors wait");
+    expect(await visitor.failuresDuring(() => commands(site, application, visitor))).toEqual([]);
     await visitor.verify();
   });
 

@@ -16,8 +16,6 @@ export const application: Application = {
   goodRelease: ["roundcubemail:1.6.x-fpm", "roundcubemail:latest-fpm"],
   badRelease: ["roundcubemail:9000", "roundcubemail:80"],
   startsWithinWait: true,
-  // PHP stops only after its open request, which waits for the mail server's move. The two pauses then add up.
-  drainMayTimeOut: true,
 
   async install(shell, browser) {
     await shell.ok(`docker compose run --rm mailserver setup email add ${ADDRESS} ${PASSWORD}`);
