@@ -207,8 +207,11 @@ export class Repository {
     let isChecked = false;
     for (const args of prunes) {
       const plan = await this.run([...args, "--dry-run", "--verbose=2"]);
-      // The first command plans no prune if its snapshots are gone. It would still prune if a node put one back.
-      if (!/^to delete:/m.test(plan)) continue;
+      const hasPlan = /^to delete:/m.test(plan);
+      // `forget` plans no prune if its snapshots are gone. It would still prune if a node put one back.
+      if (!hasPlan && args[0] === "forget") continue;
+      if (!hasPlan)
+        throw new TriremeError("InternalError", "restic has printed no plan of its prune", { reason: "ResticFailed" });
       // A prune keeps any one copy of a blob, and a node can append a false copy.
       if (!isChecked && /^duplicates:/m.test(plan)) {
         await this.run(["check", "--quiet", "--read-data", "--with-cache"]);
