@@ -86,6 +86,15 @@ describe("encryption", () => {
     expect((await sealed(Buffer.from("plainly seen"))).includes("plainly seen")).toBe(false);
   });
 
+  it("uses a new ephemeral key for each file", async () => {
+    const shareOf = (bytes: Buffer) => /^-> X25519 (\S{43})$/m.exec(bytes.toString("latin1"))![1];
+    expect(shareOf(await sealed(Buffer.from("same")))).not.toBe(shareOf(await sealed(Buffer.from("same"))));
+  });
+
+  it("refuses a public key with which everyone could decrypt", async () => {
+    await expect(buffer(encrypt(pieces(plain), { ...pub, raw: Buffer.alloc(32) }))).rejects.toThrow("derivation");
+  });
+
   const chunk = (i: number): Buffer => file.subarray(HEAD + i * SEALED, HEAD + (i + 1) * SEALED);
   const head = file.subarray(0, HEAD);
 

@@ -1,8 +1,9 @@
 /** Encryption of backups in the age format (https://age-encryption.org/v1). */
+import { createCipheriv, createPublicKey, diffieHellman, hkdfSync } from "node:crypto";
 import { TriremeError } from "@trireme/base";
-import { Decrypter, Encrypter, Stanza } from "age-encryption";
+import { Decrypter, Encrypter, type ReadableStreamWithSize, Stanza } from "age-encryption";
 import { cliError } from "../../shared/errors/problem.ts";
-import { type RecoveryPrivate, type RecoveryPublic, checkKeyId } from "./recovery-key.ts";
+import { type RecoveryPrivate, type RecoveryPublic, checkKeyId, createRecoveryKey } from "./recovery-key.ts";
 
 /** The start of every age file. */
 export const AGE_MAGIC = "age-encryption.org/";
@@ -13,14 +14,31 @@ export const CHUNK_BYTES = 64 * 1024;
 /** A header stanza with the recovery key's ID, for the error about a wrong key. age skips unknown stanzas. */
 const KEY_ID_STANZA = "trireme-recovery-key";
 
-/** The library buffers a header of any length. This limit includes what its streams read ahead. */
-const MAX_HEADER_BYTES = 1024 * 1024;
-
 export async function* encrypt(plain: AsyncIterable<Uint8Array>, to: RecoveryPublic): AsyncGenerator<Uint8Array> {
   const encrypter = new Encrypter();
-  encrypter.addRecipient(to.recipient);
-  encrypter.addRecipient({ wrapFileKey: () => [new Stanza([KEY_ID_STANZA, to.id], new Uint8Array())] });
+  // One recipient returns both stanzas. The library takes a recipient with only an unknown stanza for a post-quantum
+  // one, and refuses to combine that with X25519.
+  encrypter.addRecipient({
+    wrapFileKey: (fileKey) => [x25519Stanza(fileKey, to.raw), new Stanza([KEY_ID_STANZA, to.id], new Uint8Array())],
+  });
   yield* await encrypter.encrypt(ReadableStream.from(plain));
+}
+
+/**
+ * Encrypts the key of a file for a raw public key. The library does not export its own implementation.
+ * Source: https://c2sp.org/age, section "X25519 recipient stanza".
+ */
+function x25519Stanza(fileKey: Uint8Array, recipient: Buffer): Stanza {
+  const ephemeral = createRecoveryKey();
+  const share = ephemeral.public.raw;
+  const publicKey = createPublicKey({ key: recipient, format: "raw-public", asymmetricKeyType: "x25519" });
+  // OpenSSL throws if the secret is all zeros, as the format requires.
+  const secret = diffieHellman({ privateKey: ephemeral.key, publicKey });
+  const wrapKey = hkdfSync("sha256", secret, Buffer.concat([share, recipient]), "age-encryption.org/v1/X25519", 32);
+  // The nonce can be fixed, since each key is used once.
+  const cipher = createCipheriv("chacha20-poly1305", Buffer.from(wrapKey), Buffer.alloc(12));
+  const body = Buffer.concat([cipher.update(fileKey), cipher.final(), cipher.getAuthTag()]);
+  return new Stanza(["X25519", share.toString("base64").replace("=", "")], body);
 }
 
 /**
@@ -41,18 +59,10 @@ export async function* decrypt(
       return null;
     },
   });
-  let plain: Awaited<ReturnType<typeof open>> | undefined;
-  async function* input(): AsyncGenerator<Uint8Array> {
-    let read = 0;
-    for await (const piece of file) {
-      if (plain === undefined && (read += piece.length) > MAX_HEADER_BYTES) throw new Error("the header is too long");
-      yield piece;
-    }
-  }
-  const open = () => decrypter.decrypt(ReadableStream.from(input()));
+  let plain: ReadableStreamWithSize | undefined;
   let done = 0;
   try {
-    plain = await open();
+    plain = await decrypter.decrypt(ReadableStream.from(file));
     for await (const chunk of plain) {
       done += chunk.length;
       yield chunk;
@@ -65,7 +75,7 @@ export async function* decrypt(
   }
 }
 
-function isLastChunk(plain: { size(encrypted: number): number }, fileSize: number, offset: number): boolean {
+function isLastChunk(plain: ReadableStreamWithSize, fileSize: number, offset: number): boolean {
   try {
     return plain.size(fileSize) - offset <= CHUNK_BYTES;
   } catch {

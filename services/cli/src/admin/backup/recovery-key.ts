@@ -30,8 +30,6 @@ const PRIVATE_DER = Buffer.from("302e020100300506032b656e04220420", "hex");
 export interface RecoveryPublic {
   /** Key ID: sixteen hex digits of the key's hash. */
   readonly id: string;
-  /** The key in age's encoding. */
-  readonly recipient: string;
   /** The raw key, 32 bytes. */
   readonly raw: Buffer;
 }
@@ -107,7 +105,7 @@ function privateKeyFrom(raw: Uint8Array): RecoveryPrivate {
 
 function publicKeyFrom(raw: Buffer): RecoveryPublic {
   const id = createHash("sha256").update("trireme recovery key\0").update(raw).digest("hex").slice(0, 16);
-  return { id, raw, recipient: bech32.encodeFromBytes("age", raw) };
+  return { id, raw };
 }
 
 /** The reason must not contain the key: it is a secret, even if mistyped. */
