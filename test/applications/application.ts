@@ -22,6 +22,11 @@ export interface Application {
   readonly needsCorrection?: boolean;
   /** Whether its services must start within the time for which visitors wait, and so fail no page. */
   readonly startsWithinWait?: boolean;
+  /**
+   * A service that gets a machine of its own before the drains. The manual advises that against a known defect: in one
+   * drain, its pause and that of its callers add up.
+   */
+  readonly movesBeforeDrains?: string;
   /** Installs and starts it under Docker, as its makers describe. `shell` is in the project's folder. */
   install(shell: Shell, browser: Browser): Promise<void>;
   /** Starts a session. Throws if that fails. */

@@ -31,8 +31,15 @@ const PLANNED_EVENTS: [string, (site: Site, application: Application, visitor: V
       }
     },
   ],
-  // A waiting visitor repeats its SYN only every few seconds, and would otherwise meet the wait of the next drain too.
-  ["a drain of each machine", (site, _, visitor) => site.drainEach(() => visitor.nextWrite())],
+  [
+    "a drain of each machine",
+    async (site, { movesBeforeDrains }, visitor) => {
+      if (movesBeforeDrains !== undefined) await site.moveApart(movesBeforeDrains);
+      // A waiting visitor repeats its SYN only every few seconds, and would otherwise meet the next wait too.
+      await visitor.nextWrite();
+      await site.drainEach(() => visitor.nextWrite());
+    },
+  ],
 ];
 
 describe.each(readdirSync(PROJECTS))("%s", (name) => {

@@ -79,10 +79,16 @@ export class Site {
     }
   }
 
+  /** Moves the volumes of a service to a machine that runs no pod of the project. */
+  async moveApart(service: string): Promise<void> {
+    const used = new Set((await this.#pods()).map(({ spec }) => spec.nodeName));
+    const { name } = this.#nodes.find((node) => !used.has(node.name))!;
+    await this.tri.ok(`tri volume move ${service} --to ${name}`);
+  }
+
   /** Returns the machine that runs a service, or its primary. */
   async machineOf(service: string): Promise<TestMachine> {
-    const list = `tri get pods -n ${this.#name} -l app.kubernetes.io/name=${service} -o json`;
-    const pods: Any[] = JSON.parse(await this.tri.machine.ok(list)).items;
+    const pods = (await this.#pods()).filter(({ metadata }) => metadata.labels?.["app.kubernetes.io/name"] === service);
     const pod = pods.find(({ metadata }) => metadata.labels["trireme.dev/role"] === "primary") ?? pods[0];
     return this.#nodes.find(({ name }) => name === pod.spec.nodeName)!;
   }
@@ -96,6 +102,10 @@ export class Site {
       if (stdout !== "") return stdout;
     }
     return (await this.docker.machine.run(`cd ${folderOf(this.#name)}; docker compose logs --tail 40`)).stdout;
+  }
+
+  async #pods(): Promise<Any[]> {
+    return JSON.parse(await this.tri.machine.ok(`tri get pods -n ${this.#name} -o json`)).items;
   }
 }
 

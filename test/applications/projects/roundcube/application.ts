@@ -16,6 +16,7 @@ export const application: Application = {
   goodRelease: ["roundcubemail:1.6.x-fpm", "roundcubemail:latest-fpm"],
   badRelease: ["roundcubemail:9000", "roundcubemail:80"],
   startsWithinWait: true,
+  movesBeforeDrains: "mailserver",
 
   async install(shell, browser) {
     await shell.ok(`docker compose run --rm mailserver setup email add ${ADDRESS} ${PASSWORD}`);
