@@ -137,8 +137,10 @@ function nextPhase(
   const next = { ...current, phase: following, snapshots, message };
   if (phase === "Switching") {
     if (report !== undefined && observed.node(node) !== undefined) return next;
-    // A switch in place has to finish, since only its node has the data.
-    const isAwaited = request && observed.node(node) && !members.every((one) => isPinnedElsewhere(one, node));
+    // A switch in place has to finish, since only its node has the data. So does a part of a restore, whose other parts
+    // may have switched.
+    const mustFinish = request?.upTo !== undefined || !members.every((one) => isPinnedElsewhere(one, node));
+    const isAwaited = mustFinish && request && observed.node(node);
     return isAwaited || isAvailable(observed, node) ? undefined : failed(current, unavailable(node));
   }
   if (request === undefined) return failed(current, "the request was withdrawn");

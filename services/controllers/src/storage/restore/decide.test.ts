@@ -12,6 +12,7 @@ import {
   type ProjectRestore,
   type ProjectRestoreSpec,
   type ProjectStatus,
+  isNodeReady,
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import * as fc from "fast-check";
@@ -115,7 +116,8 @@ class World {
 
   work(name: string): void {
     const volume = this.volumes[name]!;
-    if (!this.nodes.has(x.actingNode(volume) ?? "") || x.phaseReportOf(volume)) return;
+    const node = this.nodes.get(x.actingNode(volume) ?? "");
+    if (node === undefined || !isNodeReady(node) || x.phaseReportOf(volume)) return;
     const { id, phase, ref, source, volumes } = x.replacementOf(volume)!;
     if (volumes[0] !== name || volumes.some((one) => x.replacementOf(this.volumes[one]!)?.phase !== phase)) return;
     const snapshots = x.snapshotSet(
@@ -218,6 +220,29 @@ it("keeps a volume blocked whose node dies after the commit", () => {
   world.run(() => world.outcome === "Switching").nodes.delete("n2");
   expect([world.run().outcome, world.data.db]).toEqual(["SwitchFailed", "2"]);
   expect(x.volumeBlockedReason(world.volumes["uploads"]!)).toBeDefined();
+});
+
+/** Returns a restore that brings `uploads` to n3, which has gone down between the commit and its switch. */
+function withTargetDown(): World {
+  const world = new World();
+  world.nodes.set("n3", nodeNamed("n3"));
+  world.request({ nodes: { uploads: "n3" } }).run(() => world.outcome === "Switching");
+  world.nodes.set("n3", { ...nodeNamed("n3"), status: {} });
+  return world.run();
+}
+
+it("waits for the new node of a volume that goes down after the commit (seed 423232 of sim-data)", () => {
+  const world = withTargetDown();
+  expect([world.outcome, world.usable]).toEqual(["Switching", ["2"]]);
+  expect(world.restores[0]!.status!.message).toMatch(/^waiting for node n3, .*tri node recover n3/);
+  world.nodes.set("n3", nodeNamed("n3"));
+  expect([world.run().outcome, world.usable]).toEqual(["Succeeded", ["2", "2"]]);
+});
+
+it("leaves the earlier data usable, and says so, if that node is removed", () => {
+  const world = withTargetDown();
+  world.nodes.delete("n3");
+  expect([world.run().outcome, world.usable]).toEqual(["SwitchFailed", ["2", "live"]]);
 });
 
 it.each<[string, ConstructorParameters<typeof World>[0], ProjectRestoreSpec, string[]]>([

@@ -137,6 +137,10 @@ function isAbandoned({ pods, restores }: Observed, request: ReplaceRequest): boo
 function finish(observed: Observed, restore: ProjectRestore): ProjectRestoreStatus {
   const parts = partsOf(observed, restore);
   const phaseOf = ({ own, progress }: Part): string => progress?.phase ?? own?.phase ?? "Failed";
+  const switching = parts.flatMap(({ own }) => (own?.phase === "Switching" ? own.node : []));
+  const down = switching.find((node) => !isReady(observed, node));
+  if (down !== undefined)
+    return { message: `waiting for node ${down}, which is down; if it is lost, run \`tri node recover ${down}\`` };
   if (parts.some((part) => part.request || !["Done", "Failed"].includes(phaseOf(part)))) return {};
   const failed = parts.filter((part) => phaseOf(part) === "Failed");
   const textOf = ({ progress }: Part): string => progress?.text ?? "the outcome is unknown";
