@@ -13,6 +13,7 @@ import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isOnLostNode } from "@trireme/contracts";
 import type { Informer } from "@trireme/controller";
+import type { RuntimePod } from "../../../../services/node-agent/src/model/facts.ts";
 import { hasPredecessor } from "../../../../services/node-agent/src/model/predecessor.ts";
 import type { EnvironmentSources } from "../../../../services/node-agent/src/model/spec/environment.ts";
 import type { NodeData } from "../../../../services/node-agent/src/node-data.ts";
@@ -135,10 +136,7 @@ export class Kubelet {
     const uid = pod.metadata.uid!;
     machine.sandboxes.set(uid, pod);
     machine.disk.makeFolders(join(CGROUPS, uid));
-    const running = [...machine.containers.values()]
-      .filter((one) => one.process.isAlive)
-      .map(({ pod: { metadata } }) => ({ namespace: "", uid: "", ...metadata }));
-    if (hasPredecessor(pod, running)) throw new Error("the deleted pod of this name still runs");
+    if (hasPredecessor(pod, this.livePods())) throw new Error("the deleted pod of this name still runs");
     await process.work(25, 350);
     const paths = pathsOf(pod, await volumes.confirm(withOnlyClaims(pod), NO_SOURCES, prepared));
     // The runtime creates a missing folder together with the container, and mounts it at the start.
@@ -150,6 +148,17 @@ export class Kubelet {
     machine.containers.set(uid, container);
     machine.note(`starts ${keyOf(pod)}`);
     container.process.run(() => entrypoint(container));
+  }
+
+  /**
+   * As in the real runtime index, a pod is live while it has a sandbox of this boot. That is before its container runs,
+   * so of two starts that overlap, one sees the other (seed 424660).
+   */
+  private livePods(): Pick<RuntimePod, "name" | "namespace" | "uid">[] {
+    const { disk, sandboxes } = this.options.process.machine;
+    return [...sandboxes]
+      .filter(([uid]) => disk.get(CGROUPS).entries.has(uid))
+      .map(([uid, { metadata }]) => ({ name: metadata.name, namespace: metadata.namespace!, uid }));
   }
 
   private async stop(pod: Pod): Promise<void> {
