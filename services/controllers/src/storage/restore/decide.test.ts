@@ -236,6 +236,8 @@ it("waits for the new node of a volume that goes down after the commit (seed 423
   expect([world.outcome, world.usable]).toEqual(["Switching", ["2"]]);
   expect(world.restores[0]!.status!.message).toMatch(/^waiting for node n3, .*tri node recover n3/);
   world.nodes.set("n3", nodeNamed("n3"));
+  world.coordinate();
+  expect(world.restores[0]!.status!.message).toBe(x.phaseRule("Switching").text);
   expect([world.run().outcome, world.usable]).toEqual(["Succeeded", ["2", "2"]]);
 });
 

@@ -141,7 +141,8 @@ function finish(observed: Observed, restore: ProjectRestore): ProjectRestoreStat
   const down = switching.find((node) => !isReady(observed, node));
   if (down !== undefined)
     return { message: `waiting for node ${down}, which is down; if it is lost, run \`tri node recover ${down}\`` };
-  if (parts.some((part) => part.request || !["Done", "Failed"].includes(phaseOf(part)))) return {};
+  if (parts.some((part) => part.request || !["Done", "Failed"].includes(phaseOf(part))))
+    return { message: phaseRule("Switching").text };
   const failed = parts.filter((part) => phaseOf(part) === "Failed");
   const textOf = ({ progress }: Part): string => progress?.text ?? "the outcome is unknown";
   if (failed.length === 0) return { phase: "Succeeded", message: [...new Set(parts.map(textOf))].join("; ") };
