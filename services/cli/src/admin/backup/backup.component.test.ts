@@ -92,7 +92,8 @@ describe("encryption", () => {
   });
 
   it("refuses a public key with which everyone could decrypt", async () => {
-    await expect(buffer(encrypt(pieces(plain), { ...pub, raw: Buffer.alloc(32) }))).rejects.toThrow("derivation");
+    const encrypted = buffer(encrypt(pieces(plain), { ...pub, raw: Buffer.alloc(32) }));
+    await expect(encrypted).rejects.toMatchObject({ code: expect.stringMatching(/^ERR_OSSL_/) });
   });
 
   const chunk = (i: number): Buffer => file.subarray(HEAD + i * SEALED, HEAD + (i + 1) * SEALED);

@@ -1,9 +1,9 @@
 /** Encryption of backups in the age format (https://age-encryption.org/v1). */
-import { createCipheriv, createPublicKey, diffieHellman, hkdfSync } from "node:crypto";
+import { createCipheriv, createPublicKey, diffieHellman, generateKeyPairSync, hkdfSync } from "node:crypto";
 import { TriremeError } from "@trireme/base";
 import { Decrypter, Encrypter, type ReadableStreamWithSize, Stanza } from "age-encryption";
 import { cliError } from "../../shared/errors/problem.ts";
-import { type RecoveryPrivate, type RecoveryPublic, checkKeyId, createRecoveryKey } from "./recovery-key.ts";
+import { type RecoveryPrivate, type RecoveryPublic, checkKeyId } from "./recovery-key.ts";
 
 /** The start of every age file. */
 export const AGE_MAGIC = "age-encryption.org/";
@@ -29,11 +29,11 @@ export async function* encrypt(plain: AsyncIterable<Uint8Array>, to: RecoveryPub
  * Source: https://c2sp.org/age, section "X25519 recipient stanza".
  */
 function x25519Stanza(fileKey: Uint8Array, recipient: Buffer): Stanza {
-  const ephemeral = createRecoveryKey();
-  const share = ephemeral.public.raw;
+  const ephemeral = generateKeyPairSync("x25519");
+  const share = ephemeral.publicKey.export({ format: "raw-public" });
   const publicKey = createPublicKey({ key: recipient, format: "raw-public", asymmetricKeyType: "x25519" });
   // OpenSSL throws if the secret is all zeros, as the format requires.
-  const secret = diffieHellman({ privateKey: ephemeral.key, publicKey });
+  const secret = diffieHellman({ privateKey: ephemeral.privateKey, publicKey });
   const wrapKey = hkdfSync("sha256", secret, Buffer.concat([share, recipient]), "age-encryption.org/v1/X25519", 32);
   // The nonce can be fixed, since each key is used once.
   const cipher = createCipheriv("chacha20-poly1305", Buffer.from(wrapKey), Buffer.alloc(12));
