@@ -55,17 +55,19 @@ it("lists pods, and reads addresses, users and exited containers only once", asy
   expect([index.get("u"), index.ownerOf("c0")]).toEqual([undefined, undefined]);
 });
 
-it("reads a pod that has started since the last relist, until its sandbox has stopped", async () => {
-  let sandboxes: PodSandbox[] = [];
+it.each([
+  ["a ready sandbox without a container", PodSandboxState.SANDBOX_READY, undefined, true],
+  ["a stopped sandbox", PodSandboxState.SANDBOX_NOTREADY, undefined, false],
+  ["an exited container in a stopped sandbox", PodSandboxState.SANDBOX_NOTREADY, "CONTAINER_EXITED", false],
+  ["a running container in a stopped sandbox", PodSandboxState.SANDBOX_NOTREADY, "CONTAINER_RUNNING", true],
+  ["a container whose start may be in flight", PodSandboxState.SANDBOX_NOTREADY, "CONTAINER_CREATED", true],
+  ["a container that the runtime has lost sight of", PodSandboxState.SANDBOX_NOTREADY, "CONTAINER_UNKNOWN", true],
+] as const)("tells from the runtime's lists alone whether a pod is live: %s", async (_, state, container, isLive) => {
   const cri = {
-    listPodSandbox: async () => sandboxes,
-    listContainers: async () => [],
-    podSandboxStatus: async () => ({ network: { ip: "10.0.0.1" } }),
+    listPodSandbox: async () => [{ ...sandbox, state }],
+    listContainers: async () => (container ? [{ id: "c", podSandboxId: "s", state: ContainerState[container] }] : []),
+    podSandboxStatus: () => Promise.reject(new TriremeError("Timeout", "the runtime is busy")),
   } as unknown as Cri;
   const index = new RuntimeIndex(cri, { readFile: async () => "" });
-  await index.relist();
-  sandboxes = [sandbox];
-  expect(await index.readLivePods("default", "web")).toMatchObject([{ uid: "u" }]);
-  sandboxes = [{ ...sandbox, state: PodSandboxState.SANDBOX_NOTREADY }];
-  expect(await index.readLivePods("default", "web")).toEqual([]);
+  expect(await index.readLivePods("default", "web")).toMatchObject(isLive ? [{ uid: "u" }] : []);
 });

@@ -13,6 +13,7 @@ import {
   TERMINATION_POLICY,
   VOLUME_IMAGES,
 } from "../model/labels.ts";
+import type { LivePod } from "../model/predecessor.ts";
 import { userIn } from "../model/spec/oci-spec.ts";
 
 const STATES = {
@@ -72,13 +73,19 @@ export class RuntimeIndex {
     return (await this.list({ [POD_UID]: uid })).get(uid);
   }
 
-  /** Reads the pods of a name that run a container or can start one. The last relist may lack a pod that is new. */
-  async readLivePods(namespace: string, name: string): Promise<RuntimePod[]> {
-    const pods = await this.list({ [POD_NAMESPACE]: namespace, [POD_NAME]: name });
-    return [...pods.values()].filter(
-      ({ containers, sandboxes }) =>
-        sandboxes.some(({ ready }) => ready) || containers.some(({ state }) => state === "running"),
-    );
+  /**
+   * Reads the pods of a name that may run a container, or can start one. The last relist may lack a pod that is new.
+   * Only the runtime's lists count, so that a status that cannot be read does not hide a pod.
+   */
+  async readLivePods(namespace: string, name: string): Promise<LivePod[]> {
+    const labelSelector = { [POD_NAMESPACE]: namespace, [POD_NAME]: name };
+    // In this order, since a sandbox that has stopped gets no further container.
+    const sandboxes = await this.cri.listPodSandbox({ labelSelector });
+    const containers = await this.cri.listContainers({ labelSelector });
+    const isLive = ({ id, state }: PodSandbox): boolean =>
+      state === PodSandboxState.SANDBOX_READY ||
+      containers.some((container) => container.podSandboxId === id && STATES[container.state] !== "exited");
+    return sandboxes.filter(isLive).map((sandbox) => ({ namespace, name, uid: uidOf(sandbox) }));
   }
 
   /** Reads one container; undefined if it does not exist. Includes the termination message of an exited container. */
@@ -151,7 +158,7 @@ export class RuntimeIndex {
     const found = new Map<string, { meta: PodSandbox; sandboxes: SandboxFact[]; containers: ContainerFact[] }>();
     const uids = new Map<string, string>();
     for (const sandbox of sandboxes) {
-      const uid = sandbox.labels[POD_UID] ?? sandbox.metadata?.uid ?? "";
+      const uid = uidOf(sandbox);
       if (uid === "") continue;
       uids.set(sandbox.id, uid);
       this.owners.set(sandbox.id, { uid, sandboxId: sandbox.id });
@@ -187,6 +194,8 @@ export class RuntimeIndex {
     return known ?? this.readContainer(container.id, container.podSandboxId);
   }
 }
+
+const uidOf = ({ labels, metadata }: PodSandbox): string => labels[POD_UID] ?? metadata?.uid ?? "";
 
 const millis = (nanos: bigint): number => Number(nanos / 1_000_000n);
 

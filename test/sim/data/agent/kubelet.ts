@@ -13,8 +13,7 @@ import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isOnLostNode } from "@trireme/contracts";
 import type { Informer } from "@trireme/controller";
-import type { RuntimePod } from "../../../../services/node-agent/src/model/facts.ts";
-import { hasPredecessor } from "../../../../services/node-agent/src/model/predecessor.ts";
+import { type LivePod, hasPredecessor } from "../../../../services/node-agent/src/model/predecessor.ts";
 import type { EnvironmentSources } from "../../../../services/node-agent/src/model/spec/environment.ts";
 import type { NodeData } from "../../../../services/node-agent/src/node-data.ts";
 import type { PreparedVolume } from "../../../../services/node-agent/src/storage/volumes/plugin.ts";
@@ -154,7 +153,7 @@ export class Kubelet {
    * As in the real runtime index, a pod is live while it has a sandbox of this boot. That is before its container runs,
    * so of two starts that overlap, one sees the other (seed 424660).
    */
-  private livePods(): Pick<RuntimePod, "name" | "namespace" | "uid">[] {
+  private livePods(): LivePod[] {
     const { disk, sandboxes } = this.options.process.machine;
     return [...sandboxes]
       .filter(([uid]) => disk.get(CGROUPS).entries.has(uid))
