@@ -50,6 +50,13 @@ describe.each(roots)("a pause in %s", (root) => {
     await echo();
   });
 
+  it("reports no more than its limit, although the agent was blocked for longer (seed 855131 of sim-data)", async () => {
+    const block = async (): Promise<void> => void execFileSync("sleep", ["1"]);
+    const lengths: number[] = [];
+    await expect(pauses.during(["u"], 500, block, (ms) => lengths.push(ms))).rejects.toThrow("its limit");
+    expect(lengths).toEqual([500]);
+  });
+
   it("ends when the pod is deleted", async () => {
     await expect(pause(() => Promise.all([echo(), Promise.resolve(pauses.interrupt("u"))]))).rejects.toThrow("deleted");
   });

@@ -103,7 +103,8 @@ export class PodPauses {
         .catch((error: unknown) => abort.abort(error))
         .finally(() => {
           this.current = undefined;
-          onEnd(performance.now() - began);
+          // An agent that was stopped sees the exit late, but the shell has thawed the pods at the limit.
+          onEnd(Math.min(limitMs, performance.now() - began));
         });
       signal.addEventListener("abort", () => shell.stdin.destroy());
       this.current = { uids, abort, ended };

@@ -33,7 +33,7 @@ export function createPauses(agent: Process): PodPauses {
     } finally {
       for (const cancel of timers) cancel();
       abort.abort(late);
-      onEnd(agent.monotonic() - began);
+      onEnd(Math.min(limitMs, agent.monotonic() - began));
     }
   };
   const pauses: Omit<PodPauses, "probe"> = {
