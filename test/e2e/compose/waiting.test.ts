@@ -13,6 +13,7 @@ import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ensureCluster, kubectl, leaveNamespace, tri, triOk } from "../cluster.ts";
 import { fetchText } from "../http.ts";
+import { untilLeftoverClaimsAreGone } from "../leftovers.ts";
 import { eventually, within } from "../process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-waiting-"));
@@ -101,6 +102,7 @@ const routed = (name: string, port: number) => ({ ports: [`${port}:8080`], ...ho
 
 beforeAll(async () => {
   ({ nodes } = await ensureCluster());
+  await untilLeftoverClaimsAreGone();
   // A move passes through the repository.
   mkdirSync(join(HOME, "backups"));
   await triOk("backup", "enable", join(HOME, "backups"), "--schedule", "none");

@@ -21,6 +21,7 @@ import {
   triOk,
   tryKubectl,
 } from "../cluster.ts";
+import { untilLeftoverClaimsAreGone } from "../leftovers.ts";
 import { eventually, must } from "../process.ts";
 
 const NS = "backups";
@@ -73,6 +74,7 @@ function nodeOfDatabase(): Promise<string> {
 
 beforeAll(async () => {
   await ensureCluster();
+  await untilLeftoverClaimsAreGone();
   await freshNamespace(NS);
   await applyText(DATABASE);
 });

@@ -21,6 +21,7 @@ import {
   tryKubectl,
 } from "../cluster.ts";
 import { fetchText } from "../http.ts";
+import { untilLeftoverClaimsAreGone } from "../leftovers.ts";
 import { type Finished, eventually, run, within } from "../process.ts";
 
 const LONG = { timeoutMs: 240_000 };
@@ -55,6 +56,7 @@ function gone(prefix: string, folders: readonly string[] = []): Promise<void> {
 beforeAll(async () => {
   mkdirSync(repository);
   await ensureCluster();
+  await untilLeftoverClaimsAreGone();
 });
 
 afterAll(async () => {

@@ -18,6 +18,7 @@ import {
   triOk,
   tryKubectl,
 } from "../cluster.ts";
+import { untilLeftoverClaimsAreGone } from "../leftovers.ts";
 import { eventually, must, run } from "../process.ts";
 import { IS_EXHAUSTIVE } from "../schedule.ts";
 import { DATABASES, type Database, DATABASE_UID, onMachine, startDatabase } from "./databases.ts";
@@ -32,6 +33,7 @@ beforeAll(async () => {
   chmodSync(work, 0o755);
   mkdirSync(repository);
   await ensureCluster();
+  await untilLeftoverClaimsAreGone();
   await dropKeptImages();
   await freshNamespace(NS);
   const { code, stderr } = await tri(["backup", "enable", repository, "--schedule", "none"], { env });

@@ -16,6 +16,7 @@ import {
   tri,
   triOk,
 } from "../cluster.ts";
+import { untilLeftoverClaimsAreGone } from "../leftovers.ts";
 import { eventually, must, within } from "../process.ts";
 import { watchPhases } from "./phases.ts";
 
@@ -58,6 +59,7 @@ async function changeNode(): Promise<void> {
 
 beforeAll(async () => {
   ({ nodes } = await ensureCluster());
+  await untilLeftoverClaimsAreGone();
   drivers = await installDrivers(["folder"]);
   writeFileSync(FILE, COMPOSE);
   await triOk("backup", "enable", "--schedule", "none");

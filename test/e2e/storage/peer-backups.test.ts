@@ -20,6 +20,7 @@ import {
   triOk,
   tryKubectl,
 } from "../cluster.ts";
+import { untilLeftoverClaimsAreGone } from "../leftovers.ts";
 import { must } from "../process.ts";
 
 const NS = "peer-backups";
@@ -41,6 +42,7 @@ let holder = "";
 
 beforeAll(async () => {
   await ensureCluster();
+  await untilLeftoverClaimsAreGone();
   writeFileSync(join(home, "compose.yaml"), COMPOSE);
   await triOk("apply", "-f", home);
   await sh("echo saved >/data/rows");
