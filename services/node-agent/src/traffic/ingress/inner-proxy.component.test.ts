@@ -84,6 +84,8 @@ function httpPod(pod: string): Server {
 
 function grpcPod(): Server {
   return createHttp2Server().on("stream", (stream: ServerHttp2Stream) => {
+    // If haproxy resets the connection, each open stream gets that error too.
+    stream.on("error", () => undefined);
     stream.respond({ ":status": 200 }, { waitForTrailers: true });
     stream.once("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" })).pipe(stream);
   });
