@@ -69,7 +69,8 @@ async function build(source: string, sizes = async () => stored) {
       if (blob !== config) exported += 1;
     }
   };
-  const web = { service: "web", image: "web", context: dir, flags: ["--network=none"] } as unknown as Build;
+  const place = { file: "compose.yaml", line: 1, column: 1 };
+  const web = { service: "web", image: "web", context: dir, flags: ["--network=none"], place } as unknown as Build;
   const progress = createProgress(() => {});
   const digests = await buildForProject({ sizes, push } as unknown as ImageApi, [web], ["amd64", "arm64"], progress);
   return { digest: digests.get("web"), exported };
@@ -102,11 +103,21 @@ it.each(["its own", "the system's"])("exports only new layers from the store of 
     until [ -S /run/containerd/containerd.sock ]; do sleep 0.1; done`;
   await startEngine(settings, `${setup}; mount -t tmpfs tmpfs /var/lib; ${owner === "its own" ? ":" : system}`);
 
-  const first = await build("1");
+  // Each image keeps a tag of its own. Otherwise containerd may collect the snapshots of the replaced image while
+  // BuildKit unpacks the next one onto them, which fails about one `docker build` in a hundred (moby/buildkit#6521).
+  let builds = 0;
+  const buildAndKeep: typeof build = async (...args) => {
+    const built = await build(...args);
+    builds += 1;
+    await docker("tag", "web", `kept:${builds}`);
+    return built;
+  };
+
+  const first = await buildAndKeep("1");
   expect(first.exported).toBe(5);
-  expect(await build("1")).toEqual({ ...first, exported: 0 });
-  expect(await build("1", () => Promise.reject(new Error("use docker save")))).toEqual(first);
-  expect(await build("2")).toMatchObject({ exported: 1 });
+  expect(await buildAndKeep("1")).toEqual({ ...first, exported: 0 });
+  expect(await buildAndKeep("1", () => Promise.reject(new Error("use docker save")))).toEqual(first);
+  expect(await buildAndKeep("2")).toMatchObject({ exported: 1 });
   expect(await docker("ps", "--all", "--quiet")).toBe("");
   expect(await docker("volume", "ls", "--quiet")).toBe("");
 });
